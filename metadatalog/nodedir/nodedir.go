@@ -159,10 +159,10 @@ func (m *MetaProperties) encode() []byte {
 	return []byte(checksumLine(b.String()) + "\n" + b.String())
 }
 
-// Unused reports whether a formatted directory contains only the files written by formatting, which means that no node has run on it.
+// Unused reports whether a formatted directory contains only the files written by formatting and the mark of a restore, so no node has run on it.
 func Unused(dir string) bool {
 	return onlyHas(dir, func(name string) bool {
-		return name == MetaFile || name == LockFile || name == "lost+found" || name == vfs.Temporary(RestoringFile) ||
+		return name == MetaFile || name == LockFile || name == "lost+found" || name == RestoringFile || name == vfs.Temporary(RestoringFile) ||
 			name == MetadataDir && onlyHas(filepath.Join(dir, name), FormattingFile)
 	})
 }

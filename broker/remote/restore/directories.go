@@ -63,13 +63,15 @@ func inspect(node *config.Node) (*directories, error) {
 	}
 	text, err := readall.File(d.path(nodedir.RestoringFile))
 	if err == nil {
-		if err := jsondoc.Decode(text, &d.progress); err != nil || !maps.Equal(ids, d.Directories) {
+		if err := jsondoc.Decode(text, &d.progress); err != nil || d.Plan != "" && !maps.Equal(ids, d.Directories) {
 			return nil, fmt.Errorf("%s is corrupt, or the log directories have changed since the restore began: empty the directories and format them again",
 				d.path(nodedir.RestoringFile))
 		}
-		return d, nil
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
+		if d.Plan != "" {
+			return d, nil
+		}
+		d.progress = progress{} // The earlier run wrote nothing, so any data in the directories is not the restore's to remove.
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if digest, err := readall.File(d.path(format.RestoredFile)); !errors.Is(err, fs.ErrNotExist) {
@@ -104,16 +106,21 @@ func lock(node *config.Node) (io.Closer, error) {
 	return held, nil
 }
 
-// begin durably marks the node as being restored, and removes what an interrupted restore has written.
-func (d *directories) begin(digest string) error {
-	d.Plan = digest
+// mark durably keeps the node from starting.
+func (d *directories) mark() error {
 	text, err := json.Marshal(d.progress)
 	if err != nil {
 		return err
 	}
 	// The identity holds the credentials of the first users.
 	private := func(temporary string) ([]byte, error) { return text, os.Chmod(temporary, 0o600) }
-	if err := vfs.ReplaceWith(vfs.Default, d.path(nodedir.RestoringFile), private); err != nil {
+	return vfs.ReplaceWith(vfs.Default, d.path(nodedir.RestoringFile), private)
+}
+
+// begin commits the node to a plan, and removes what an interrupted restore has written.
+func (d *directories) begin(digest string) error {
+	d.Plan = digest
+	if err := d.mark(); err != nil {
 		return err
 	}
 	for dir := range d.Directories {

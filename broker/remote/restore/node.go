@@ -93,6 +93,9 @@ func (n *Node) Run(ctx context.Context) (Result, error) {
 	if err := n.checkPrefix(ctx, d); err != nil {
 		return Result{}, err
 	}
+	if err := d.mark(); err != nil { // Planning can take hours or fail, and a node that started then would form an empty cluster.
+		return Result{}, err
+	}
 	if d.Plan == "" { // An earlier run may have voted and stopped before it wrote anything.
 		if err := errors.Join(withdraw(ctx, n.target(d), format.PlanVoteDir, n.Config.ID), withdraw(ctx, n.target(d), metadataVotes, n.Config.ID)); err != nil {
 			return Result{}, err
@@ -299,7 +302,7 @@ func (n *Node) agreeOnMetadata(ctx context.Context, d *directories, im *image.Im
 	err = vote(ctx, n.target(d), metadataVotes, n.Config.ID, digestOf(encoded))
 	if errors.Is(err, errDisagreement) {
 		return fmt.Errorf("another controller was formatted with other initial controllers or other SCRAM credentials, including their salts, or was restored "+
-			"by another kvorum release: format all controllers with identical settings and a new cluster ID: %w", err)
+			"by another kvorum release: use that release here too, or format all controllers with identical settings and a new cluster ID: %w", err)
 	}
 	return err
 }

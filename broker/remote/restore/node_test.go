@@ -88,10 +88,29 @@ func TestNodesAndLaterRestoresGetTheSameSegments(t *testing.T) {
 	b.restore(t, b.node(t, 1, "new", "third"))
 }
 
+func TestNodeDoesNotStartAfterPlanningFails(t *testing.T) {
+	b := newGeneratedBucket(t, 1, 1)
+	n := b.node(t, 1, "old", "new")
+	brokers := n.Brokers
+	n.Brokers = []kafka.BrokerID{7}
+	if _, err := n.Run(t.Context()); !errors.Is(err, ErrBrokers) || nodedir.CheckNotRestoring(n.Config.MetadataLogDir) == nil {
+		t.Fatalf("got error %v, want a rejection that keeps the node from starting", err)
+	}
+	n.Brokers = brokers
+	copied := filepath.Join(n.Config.MetadataLogDir, "orders-0")
+	check(t, os.Mkdir(copied, 0o700))
+	if _, err := n.Run(t.Context()); err == nil {
+		t.Fatal("the restore accepted a directory with data that it did not write")
+	}
+	check(t, os.Remove(copied))
+	b.restore(t, n)
+	check(t, nodedir.CheckNotRestoring(n.Config.MetadataLogDir))
+}
+
 func TestPlanOfAnEarlierReleaseIsContinuedAndInherited(t *testing.T) {
 	b := newGeneratedBucket(t, 2, 100)
 	p, want := b.restore(t, b.node(t, 1, "old", "new"))
-	events := &p.Topics[1]
+	events, warnings := &p.Topics[1], p.Summary().Warnings
 	for id := range events.Partitions {
 		part := &events.Partitions[id]
 		segments, err := loadSegments(t.Context(), b.objects("new"), events.Partition(id), part)
@@ -101,8 +120,12 @@ func TestPlanOfAnEarlierReleaseIsContinuedAndInherited(t *testing.T) {
 	p.Target.Cluster = plan.Cluster{ID: "earlier", Prefix: "earlier/"}
 	_, err := storePlan(t.Context(), b.objects("earlier"), 1, p)
 	check(t, err)
-	if _, got := b.restore(t, b.node(t, 2, "old", "earlier")); got != want {
+	continued, got := b.restore(t, b.node(t, 2, "old", "earlier"))
+	if got != want {
 		t.Error("the catalog depends on the form of the plan")
+	}
+	if now := continued.Summary().Warnings; len(now) != len(warnings)+1 {
+		t.Errorf("got the warnings %q, want one about the earlier release in addition to %q", now, warnings)
 	}
 	b.backUp(t, "earlier")
 	b.restore(t, b.node(t, 1, "earlier", "third"))

@@ -46,11 +46,13 @@ func (p *Plan) Summary() Summary {
 	s.Topics, s.UnknownOffsets = make([]TopicSummary, 0, len(p.Topics)), p.UnknownOffsets
 	s.CatalogBytes = p.CatalogBytes()
 	var empty, unsaved, holes, open []string
+	var earlierRelease bool
 	for _, t := range p.Topics {
 		sum := TopicSummary{Name: t.Name, ID: t.ID, Origin: t.Origin, TimeMs: t.Partitions[0].TimeMs}
 		for id, part := range t.Partitions {
 			sum.TimeMs, sum.LostOffsets = min(sum.TimeMs, part.TimeMs), sum.LostOffsets+part.LostOffsets
 			sum.Partitions, sum.AbortedRecords = append(sum.Partitions, part.RecoveryPoint), sum.AbortedRecords+part.AbortedRecords
+			earlierRelease = earlierRelease || len(part.Segments) > 0
 			for _, h := range part.Holes {
 				holes = append(holes, fmt.Sprintf("%s-%d (offsets %d to %d)", t.Name, id, h.Start, h.End-1))
 			}
@@ -84,6 +86,10 @@ func (p *Plan) Summary() Summary {
 	s.warn("These mirrors are restored paused, and their topics stay read-only until you promote or fail over the mirrors", p.PausedMirrors)
 	s.Warnings = append(s.Warnings, "Retention and compaction of the restored topics are suspended, because their configs may be outdated. Review them with "+
 		"`kvorum topic retention-hold list`, and then release them.")
+	if earlierRelease {
+		s.Warnings = append(s.Warnings, "Release 0.9.0 began this restore. If it has restored a controller, it must restore all controllers, and retention and "+
+			"compaction are not suspended.")
+	}
 	s.warnOfSecrets(p)
 	s.warn("These objects are corrupt or incomplete, and were skipped", p.Skipped)
 	return s
