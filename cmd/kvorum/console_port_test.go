@@ -27,10 +27,13 @@ func TestConsoleOverHTTPS(t *testing.T) {
 		return string(testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: name}, time.Hour)))
 	}
 	clitest.WriteFile(t, both, issue("first"))
+	empty := filepath.Join(dir, "empty.pem")
+	clitest.WriteFile(t, empty, "")
 	for _, c := range []struct{ words, wrong string }{
 		{"--tls-key " + both, "requires a certificate file in --tls-cert"},
 		{"--tls-cert " + filepath.Join(dir, "none.pem"), "none.pem"},
 		{"--tls-cert " + both + " --tls-key " + filepath.Join(dir, "none.pem"), "none.pem"},
+		{"--tls-cert " + empty + " --tls-key " + empty, "with --tls-key " + empty},
 	} {
 		if r := kvorum(t, append([]string{"console", "-b", broker}, strings.Fields(c.words)...)...); r.code == exit.OK || !strings.Contains(r.stderr, c.wrong) {
 			t.Errorf("%s: got %+v, want %q", c.words, r, c.wrong)

@@ -83,7 +83,9 @@ func (p *portFlags) read() (*tls.Certificate, error) {
 	}
 	var parser stores.Parser
 	pairs, err := parser.Keys(content, "", "")
-	if err != nil {
+	if err != nil && p.key != "" {
+		return nil, fmt.Errorf("%s with --tls-key %s: %w", p.certificate, p.key, err)
+	} else if err != nil {
 		return nil, fmt.Errorf("%s: %w", p.certificate, err)
 	}
 	login.WarnSkipped(p.certificate, parser.Skipped)
