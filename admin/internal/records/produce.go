@@ -370,7 +370,7 @@ func read(ctx context.Context, next func() (*kgo.Record, error), queue chan<- *k
 func nextEncodable(next func() (*kgo.Record, error)) (*kgo.Record, error) {
 	r, err := next()
 	if err == nil && !r.Timestamp.IsZero() && !time.Unix(0, r.Timestamp.UnixNano()).Equal(r.Timestamp) {
-		return nil, fmt.Errorf("cannot produce timestamp %d: in Unix milliseconds it is in the year %d, and the limit is April 2262",
+		return nil, fmt.Errorf("cannot produce timestamp %d: in Unix milliseconds it is in the year %d, and the supported range is 1678 to April 2262",
 			r.Timestamp.UnixMilli(), r.Timestamp.UTC().Year())
 	}
 	return r, err
