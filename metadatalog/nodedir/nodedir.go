@@ -170,7 +170,8 @@ func Unused(dir string) bool {
 // CheckNotRestoring returns an error if a restore from a bucket has begun in a metadata log directory and is incomplete.
 func CheckNotRestoring(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, RestoringFile)); err == nil {
-		return fmt.Errorf("the restore of %s is incomplete: run `kvorum cluster restore` again", dir)
+		return fmt.Errorf("the restore of %s is incomplete: run `kvorum cluster restore` again, or empty the log directories and format them "+
+			"to use the node without a restore", dir)
 	}
 	return nil
 }

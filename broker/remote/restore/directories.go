@@ -70,7 +70,6 @@ func inspect(node *config.Node) (*directories, error) {
 		if d.Plan != "" {
 			return d, nil
 		}
-		d.progress = progress{} // The earlier run wrote nothing, so any data in the directories is not the restore's to remove.
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -106,9 +105,9 @@ func lock(node *config.Node) (io.Closer, error) {
 	return held, nil
 }
 
-// mark durably keeps the node from starting.
-func (d *directories) mark() error {
-	text, err := json.Marshal(d.progress)
+// mark durably keeps the node from starting. Only a mark with a plan allows a later run to empty the directories.
+func (d *directories) mark(p progress) error {
+	text, err := json.Marshal(p)
 	if err != nil {
 		return err
 	}
@@ -120,7 +119,7 @@ func (d *directories) mark() error {
 // begin commits the node to a plan, and removes what an interrupted restore has written.
 func (d *directories) begin(digest string) error {
 	d.Plan = digest
-	if err := d.mark(); err != nil {
+	if err := d.mark(d.progress); err != nil {
 		return err
 	}
 	for dir := range d.Directories {

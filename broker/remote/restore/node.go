@@ -93,10 +93,12 @@ func (n *Node) Run(ctx context.Context) (Result, error) {
 	if err := n.checkPrefix(ctx, d); err != nil {
 		return Result{}, err
 	}
-	if err := d.mark(); err != nil { // Planning can take hours or fail, and a node that started then would form an empty cluster.
-		return Result{}, err
-	}
-	if d.Plan == "" { // An earlier run may have voted and stopped before it wrote anything.
+	if d.Plan == "" {
+		// Planning can take hours or fail, and a node that started then would form an empty cluster.
+		if err := d.mark(progress{}); err != nil {
+			return Result{}, err
+		}
+		// An earlier run may have voted and stopped before it wrote anything.
 		if err := errors.Join(withdraw(ctx, n.target(d), format.PlanVoteDir, n.Config.ID), withdraw(ctx, n.target(d), metadataVotes, n.Config.ID)); err != nil {
 			return Result{}, err
 		}
@@ -190,8 +192,8 @@ func (n *Node) checkPrefix(ctx context.Context, d *directories) error {
 	}
 	// A controller that starts again from the restored metadata has forgotten its votes and everything since the restore.
 	if len(clusters) > 0 && n.Config.Controller && !d.done {
-		return fmt.Errorf("cluster %s has already run: replace this controller as described in docs/operate/repair.md, or restore all nodes with a new cluster "+
-			"ID and a new prefix", d.clusterID)
+		return fmt.Errorf("cluster %s has already run: empty this node's log directories and replace this controller as described in "+
+			"docs/operate/repair.md, or restore all nodes with a new cluster ID and a new prefix", d.clusterID)
 	}
 	return err
 }
