@@ -281,7 +281,7 @@ func (f *walkFixture) mustRespond(kind protocol.ListenerSet, frame []byte) bool 
 // deliver sends a frame, discards the response and reports whether the connection is still open. A second request follows, because the node audits a
 // request after it has responded.
 func (f *walkFixture) deliver(c net.Conn, frame []byte, concurrently func()) (open bool) {
-	err := c.SetDeadline(time.Now().Add(testTimeout))
+	err := c.SetDeadline(time.Now().Add(testTimeout + time.Duration(f.frame>>20)*2*time.Second)) // The largest requests take seconds, and run one at a time.
 	if err == nil {
 		_, err = (&net.Buffers{frame, protocol.AppendRequest(nil, 0, nil, &kmsg.ApiVersionsRequest{})}).WriteTo(c)
 	}
