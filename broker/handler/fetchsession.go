@@ -337,7 +337,7 @@ func (s *sessions) admitsPartitions(owner fair.Owner, count int, nowMs int64) bo
 func (s *sessions) chargePartitions(e *session) bool {
 	growth := e.peak - e.charged
 	e.charged = e.peak
-	return growth == 0 || s.admitsPartitions(e.owner, growth, e.lastUsedMs) && s.partitions.Admit(e, e.owner, growth, maxSessionPartitions, s.drop)
+	return growth == 0 || s.partitions.Admit(e, e.owner, growth, maxSessionPartitions, s.drop)
 }
 
 func (s *sessions) newID() int32 {
@@ -412,5 +412,9 @@ func (s *sessions) touch(e *session, nowMs int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.size, e.lastUsedMs = len(e.parts), nowMs
-	return s.byID[e.id] == e && (e.privileged || s.chargePartitions(e))
+	if s.byID[e.id] != e {
+		return false
+	}
+	growth := e.peak - e.charged
+	return e.privileged || growth == 0 || s.admitsPartitions(e.owner, growth, nowMs) && s.chargePartitions(e)
 }
