@@ -35,7 +35,7 @@ func ParseNames(words []string, isRegex bool) (Names, error) {
 		switch {
 		case isRegex:
 		case strings.ContainsAny(word, anyOf):
-			expression = strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(word))
+			expression = regex.FromGlob(word)
 		default:
 			continue
 		}

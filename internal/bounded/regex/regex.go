@@ -151,3 +151,8 @@ func firstCodePoint(text string) int {
 	}
 	return 0
 }
+
+// FromGlob returns the regular expression for a glob, in which * matches any characters and ? matches one.
+func FromGlob(glob string) string {
+	return strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(glob))
+}

@@ -31,7 +31,7 @@ func (s Syntax) Matcher(text string) func(name string) bool {
 	case s == Regex:
 		expression = text
 	case s == Glob:
-		expression = strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(expression)
+		expression = regex.FromGlob(text)
 	case s == Wildcard || text == "*":
 		expression = strings.ReplaceAll(expression, `\*`, ".*")
 	case s == Prefix && strings.HasSuffix(text, "*"):
