@@ -35,7 +35,7 @@ var scaledDefaults = strings.Fields(`
 	offsets.retention.minutes offsets.retention.check.interval.ms
 	share.coordinator.cold.partition.snapshot.interval.ms share.coordinator.state.topic.prune.interval.ms
 	delegation.token.expiry.time.ms delegation.token.max.lifetime.ms
-	kvorum.scrub.interval.ms kvorum.topic.restore.window.ms kvorum.balancer.interval.ms`)
+	kvorum.topic.restore.window.ms kvorum.balancer.interval.ms`)
 
 // Properties returns the configs that every node of an aged cluster needs. They do not enable any feature.
 func Properties(f Features) map[string]string {
