@@ -30,7 +30,7 @@ const unmountScript = `read -r _; mountpoint -q "$1" || exit 0; fsfreeze --unfre
 // Image is a loop-mounted ext4 file system that holds a node's log directory. A test can freeze or fill it while the node runs.
 type Image struct {
 	t           testing.TB
-	dir         string
+	dir, file   string
 	device      uint64 // identifies the mounted file system
 	stopFilling func() // nil unless the image is full
 
@@ -52,13 +52,13 @@ func MountImage(t testing.TB, dir string) *Image {
 	unmountAtExit(t, dir)
 	err = run("mkfs.ext4", "-q", "-m", "0", "-b", fmt.Sprint(blockBytes), "-E", "lazy_itable_init=1,lazy_journal_init=1,nodiscard", "-d", dir, file)
 	if err == nil {
-		err = run("mount", "-o", "loop,noinit_itable", file, dir)
+		err = mountLoop(file, dir)
 	}
 	testtier.Needs(t, "root and mkfs.ext4, to mount a disk image", err)
 	if err := os.Remove(filepath.Join(dir, "lost+found")); err != nil { // Apache Kafka rejects unknown directories.
 		t.Fatal(err)
 	}
-	m := &Image{t: t, dir: dir, device: deviceOf(t, dir)}
+	m := &Image{t: t, dir: dir, file: file, device: deviceOf(t, dir)}
 	// The context is canceled before the cleanup functions kill the nodes and wait for them.
 	var thawing sync.WaitGroup
 	thawing.Go(func() {
@@ -71,6 +71,8 @@ func MountImage(t testing.TB, dir string) *Image {
 	})
 	return m
 }
+
+func mountLoop(file, dir string) error { return run("mount", "-o", "loop,noinit_itable", file, dir) }
 
 func unmountAtExit(t testing.TB, dir string) {
 	t.Helper()

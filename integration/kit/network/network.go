@@ -119,11 +119,22 @@ func (n *Network) Cut(from, to int) {
 // CutLinks drops all packets on the links. It uses one command, so that the links fail at nearly the same time.
 func (n *Network) CutLinks(links ...Link) {
 	n.t.Helper()
-	var rules []string
+	n.addRules(n.cutRules(links))
+}
+
+// RestoreLinks removes the cuts of the links, and leaves all others in place.
+func (n *Network) RestoreLinks(links ...Link) {
+	n.t.Helper()
+	rules := n.cutRules(links)
+	n.changeRules("del", rules)
+	n.rules = slices.DeleteFunc(n.rules, func(rule string) bool { return slices.Contains(rules, rule) })
+}
+
+func (n *Network) cutRules(links []Link) (rules []string) {
 	for _, l := range links {
 		rules = append(rules, fmt.Sprintf("pref 10 from %s to %s blackhole", n.Address(l.From), n.Address(l.To)))
 	}
-	n.addRules(rules)
+	return rules
 }
 
 // Heal removes all cuts and impairments.
