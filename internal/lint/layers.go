@@ -44,8 +44,8 @@ var confined = map[string][]string{
 	"github.com/lni/dragonboat/v4":      {"quorum/raft"},
 	"github.com/cockroachdb/pebble/v2":  {"metadatalog", "internal/vfs", "integration/sim"}, // The simulator uses its file systems.
 	"github.com/segmentio/kafka-go":     {"admin"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit"},
-	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit", "integration/torture"},
+	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit", "integration/torture"},
 	"github.com/Azure":                  {"broker/remote/bucket", "internal/testazure"},
 	"github.com/aws":                    {"broker/remote/bucket", "security/awscreds", "security/mskiam"},
 	"github.com/spf13/cobra":            {"cmd"},

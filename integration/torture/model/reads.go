@@ -1,0 +1,127 @@
+package model
+
+import (
+	"fmt"
+	"time"
+
+	"kvorum/integration/torture/timeline"
+)
+
+// Stored checks a record below the high watermark that may belong to an aborted transaction. The reader is named in violations.
+func (p *Partition) Stored(reader string, r Record) {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	p.stored(reader, r)
+}
+
+func (p *Partition) stored(reader string, r Record) *write {
+	w := p.byID[r.ID]
+	if w == nil || w.content != contentOf(r) {
+		p.model.timeline.Fail(Altered, "%s: %s has a record at offset %d that nobody sent: ID %d, key %.40q", p, reader, r.Offset, r.ID, r.Key)
+		return nil
+	}
+	p.place(reader, w, r.Offset)
+	return w
+}
+
+// Consumed checks a record that was read with read_committed.
+func (p *Partition) Consumed(reader string, r Record) {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	p.consumed(reader, r)
+}
+
+func (p *Partition) consumed(reader string, r Record) *write {
+	w := p.stored(reader, r)
+	switch {
+	case w == nil:
+	case w.outcome() == open || w.outcome() == aborted:
+		p.model.timeline.Fail(DirtyRead, "%s: %s has %v, whose transaction is not committed. %s", p, reader, w, w.transaction.omitted)
+	case w.outcome() == undecided:
+		w.transaction.outcome = committed
+	}
+	return w
+}
+
+// Skipped checks that a read_committed consumer was right to receive nothing from one offset up to another, which is exclusive.
+func (p *Partition) Skipped(reader string, from, to Offset, now time.Time) {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	p.topic.expire(now)
+	for at := from; at < to; at++ {
+		if w := p.byOffset[at]; w != nil && !p.expired(w) && !p.compactable(w, now) {
+			p.omitted(reader, w)
+		}
+	}
+}
+
+// omitted judges a missing record that cannot have been deleted. Only the abort of its transaction explains that.
+func (p *Partition) omitted(reader string, w *write) {
+	evidence := fmt.Sprintf("%s: %s lacks %v", p, reader, w)
+	switch w.outcome() {
+	case committed:
+		p.model.timeline.Fail(Lost, "%s", evidence)
+	case open, undecided:
+		w.transaction.outcome, w.transaction.omitted = aborted, evidence
+	case aborted:
+	}
+}
+
+// StartError describes a wrong log start offset.
+type StartError struct {
+	Check timeline.Check
+	text  string
+}
+
+func (e *StartError) Error() string { return e.text }
+
+// CheckStart returns a *StartError if a replica starts too early or too late. It reports no violation, because a replica may need time to correct that.
+func (p *Partition) CheckStart(start Offset, now time.Time) error {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	if start < p.deleted {
+		return &StartError{Revived, fmt.Sprintf("the log starts at offset %d, although the records before %d were deleted", start, p.deleted)}
+	}
+	p.topic.expire(now)
+	for at := p.deletable; at < min(start, p.end); at++ {
+		if w := p.byOffset[at]; w != nil && w.outcome() == committed && !p.expired(w) && !p.compactable(w, now) {
+			return &StartError{Lost, fmt.Sprintf("the log starts at offset %d, but nothing allows the deletion of %v", start, w)}
+		}
+	}
+	return nil
+}
+
+// Scan is all that one replica serves with read_committed from its log start offset up to End. It must take less time than tombstones are retained.
+type Scan struct {
+	Reader     string
+	Start, End Offset
+	Records    []Record
+}
+
+// Audit checks that a scan is complete and in order, and that it has no key whose tombstone is gone.
+func (p *Partition) Audit(s Scan, now time.Time) {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	present, byKey, byProducer := map[Offset]bool{}, map[string]*write{}, map[*Producer]*write{}
+	for _, r := range s.Records {
+		w := p.consumed(s.Reader, r)
+		if w == nil {
+			continue
+		}
+		if earlier := byProducer[w.producer]; earlier != nil && earlier.id > w.id {
+			p.model.timeline.Fail(Reordered, "%s: %s has %v after %v", p, s.Reader, w, earlier)
+		}
+		present[r.Offset], byKey[w.key], byProducer[w.producer] = true, w, w
+	}
+	for at := s.Start; at < s.End; at++ {
+		w := p.byOffset[at]
+		if w == nil || present[at] {
+			continue
+		}
+		if !p.compactable(w, now) {
+			p.omitted(s.Reader, w)
+		} else if last := byKey[w.key]; last != nil && !last.tombstone && w.outcome() == committed && !p.superseded(w) {
+			p.model.timeline.Fail(Revived, "%s: %s has %v, but not the later %v", p, s.Reader, last, w)
+		}
+	}
+}

@@ -1,0 +1,42 @@
+//go:build linux
+
+package site
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"kvorum/internal/clock"
+)
+
+// Retry repeats an attempt until it succeeds or the context ends. It returns the last error that the context has not caused.
+func Retry(ctx context.Context, attempt func() error) error {
+	err := attempt()
+	for err != nil && clock.Sleep(ctx, time.Second) {
+		if latest := attempt(); latest == nil || ctx.Err() == nil {
+			err = latest
+		}
+	}
+	return err
+}
+
+// RetryFor is Retry with a time limit.
+func RetryFor(ctx context.Context, limit time.Duration, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	return Retry(ctx, func() error { return attempt(ctx) })
+}
+
+// Background runs the functions concurrently. stop cancels their context and waits for them.
+func Background(ctx context.Context, tasks ...func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	for _, task := range tasks {
+		running.Go(func() { task(ctx) })
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

@@ -1,0 +1,83 @@
+//go:build linux
+
+package steps
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+
+	"kvorum/integration/torture/site"
+)
+
+// Converge returns nil if a cluster is healthy and all of its nodes take part. It first does what the manual leaves to an operator, which is little:
+// any other finding must end by itself.
+func Converge(ctx context.Context, c *site.Cluster) error {
+	h := c.Health(ctx)
+	for _, n := range c.Nodes() {
+		attendNode(ctx, n, h)
+	}
+	if h.Mentions("stray-logs") {
+		exportAndDelete(ctx, c, "partitions strays")
+	}
+	if h.Mentions("records-set-aside") {
+		exportAndDelete(ctx, c, "partitions set-aside")
+	}
+	for _, f := range h.All() {
+		if command := purgeAdvice.FindString(f.Remedy); command != "" {
+			c.Run(ctx, "%s --yes", command)
+		}
+	}
+	if err := h.Err(); err != nil {
+		return err
+	}
+	for _, n := range c.Brokers() {
+		if !slices.Contains(h.Brokers, n.ID) {
+			return fmt.Errorf("%v is missing from the brokers %v", n, h.Brokers)
+		}
+	}
+	return c.Query(ctx, "quorum status").Err()
+}
+
+var (
+	purgeAdvice = regexp.MustCompile(`topic purge [\w-]{22}`)
+	listedID    = regexp.MustCompile(`"id": "([^"]+)"`)
+)
+
+// exportAndDelete discards copies that the cluster does not serve. If one held the last copy of an acknowledged record, the audit reports the loss.
+func exportAndDelete(ctx context.Context, c *site.Cluster, command string) {
+	for _, id := range listedID.FindAllStringSubmatch(c.Run(ctx, "%s list -o json", command).Stdout, -1) {
+		c.Run(ctx, "%s export -- %s", command, id[1])
+		c.Run(ctx, "%s delete --yes -- %s", command, id[1])
+	}
+}
+
+// attendNode follows the runbooks of docs/operate/repair.md for a node whose disk has had a fault.
+func attendNode(ctx context.Context, n *site.Node, h site.Health) {
+	if !n.DiskAccess.TryLock() {
+		return
+	}
+	defer n.DiskAccess.Unlock()
+	s, refusal, metadata := n.Cluster.Site, n.TakeRefusal(), filepath.Join(n.Disks[0].Dir, site.MetadataDir)
+	reports := func(kind string) bool {
+		return slices.ContainsFunc(h.All(), func(f site.Finding) bool { return f.Kind == kind && slices.Contains(f.ReportedBy, n.ID) })
+	}
+	switch {
+	case reports("metadata-log-repaired") && h.Healthy || strings.Contains(refusal, "the disk is probably failing"):
+		s.Timeline.Note("operator", "deletes the corrupt metadata log of %v", n)
+		s.Must(os.RemoveAll(filepath.Join(metadata, "corrupt")))
+	case !n.Damaged.Load():
+	case reports("controller-storage-lost") || strings.Contains(refusal, "replace-controller"):
+		defer n.Stop(syscall.SIGTERM)()
+		s.Must(os.RemoveAll(metadata))
+		n.Run(ctx, "storage replace-controller -c server.properties")
+	case h.Mentions(fmt.Sprintf("of broker %d is offline", n.ID)):
+		s.Timeline.Note("operator", "restarts %v, which has an offline log directory", n)
+		n.Stop(syscall.SIGTERM)()
+	}
+}

@@ -1,0 +1,203 @@
+//go:build linux
+
+package steps
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"kvorum/integration/torture/model"
+	"kvorum/integration/torture/plan"
+	"kvorum/integration/torture/site"
+	"kvorum/integration/torture/workload"
+)
+
+var corruptions = []kind{
+	{plan.Kind{Name: "corrupt", Class: plan.Damaging, Weight: 8, Longest: 1}, step.corruptFiles},
+	{plan.Kind{Name: "corrupt-all", Class: plan.Exclusive, Weight: 3, Longest: 1}, step.corruptEveryReplica},
+	{plan.Kind{Name: "lost-object", Class: plan.Exclusive, Weight: 3, Longest: 1, Needs: tiered}, step.loseObject},
+}
+
+var (
+	segmentFile = regexp.MustCompile(`/\d{20}\.log$`)
+	// fileFamilies are equally likely to be damaged, however many files they have.
+	fileFamilies = []*regexp.Regexp{
+		segmentFile,
+		regexp.MustCompile(`index$`),
+		regexp.MustCompile(`-checkpoint$`),
+		regexp.MustCompile(`/data2?/[^/]+-checkpoint$`),
+		regexp.MustCompile(`\.(snapshot|batches|metadata|(segments|manifest|deletions|logstart)\.deleted)$`),
+		regexp.MustCompile(`/data2?/kvorum-`),
+		regexp.MustCompile(site.MetadataDir),
+	}
+	// The guarantee excludes these files, and the deletion of the next ones.
+	neverDamaged = regexp.MustCompile(`(meta\.properties|recovery\.json|kvorum-reserve)$|kvorum-set-aside-`)
+	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
+)
+
+// corruptFiles damages a few files of one family, or all of them. Half of the time, the node keeps running.
+func (s step) corruptFiles(context.Context) error {
+	n := s.node
+	n.DiskAccess.Lock()
+	defer n.DiskAccess.Unlock()
+	n.Damaged.Store(true)
+	if s.oneIn(2) {
+		defer n.Stop(s.signal())()
+	}
+	family, damage := plan.Pick(s.rand, fileFamilies...), plan.Pick(s.rand, s.flipBit, s.flipBit, s.zeroPage, s.truncate, deleteFile)
+	var paths []string
+	n.WalkFiles(func(path string, info fs.FileInfo) {
+		if family.MatchString(path) && !neverDamaged.MatchString(path) && info.Size() > 0 {
+			paths = append(paths, path)
+		}
+	})
+	s.rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
+	return s.damage(n, paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths)))], damage)
+}
+
+// damage changes an open file with the given content. It returns a description, or errSkipped.
+type damage func(f *os.File, content []byte) (string, error)
+
+// damage describes the first files in the timeline, and all of them in the node's damage.log.
+func (s step) damage(n *site.Node, paths []string, change damage) error {
+	var changes []string
+	for _, path := range paths {
+		description, err := damageFile(path, change)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errSkipped) {
+			continue
+		}
+		s.Must(err)
+		changes = append(changes, fmt.Sprintf("%v%s: %s\n", n, strings.TrimPrefix(path, n.Dir), description))
+	}
+	if len(changes) == 0 {
+		return errSkipped
+	}
+	s.note("%d files:\n%s", len(changes), strings.Join(changes[:min(len(changes), 5)], ""))
+	log, err := os.OpenFile(filepath.Join(n.Dir, "damage.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	s.Must(err)
+	fmt.Fprintf(log, "%s\n%s", time.Now().Format(time.TimeOnly), strings.Join(changes, ""))
+	s.Must(log.Close())
+	return nil
+}
+
+func damageFile(path string, change damage) (string, error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	content, err := io.ReadAll(f)
+	if err != nil || len(content) == 0 {
+		return "", cmp.Or(err, errSkipped)
+	}
+	description, err := change(f, content)
+	return description, errors.Join(err, f.Sync())
+}
+
+func (s step) flipBit(f *os.File, content []byte) (string, error) {
+	if segmentFile.MatchString(f.Name()) {
+		return s.flipInBatch(func(model.Offset) bool { return true })(f, content)
+	}
+	return s.flipAt(f, content, s.rand.IntN(len(content)))
+}
+
+// flipAt prefers the low bits, which turn one digit of a text file into another.
+func (s step) flipAt(f *os.File, content []byte, position int) (string, error) {
+	bit := s.rand.IntN(plan.Pick(s.rand, 4, 8))
+	_, err := f.WriteAt([]byte{content[position] ^ 1<<bit}, int64(position))
+	return fmt.Sprintf("bit %d of byte %d is flipped", bit, position), err
+}
+
+// The positions of fields in a record batch.
+const lengthAt, leaderEpochAt, magicAt = 8, 12, 16
+
+// flipInBatch spares the base offset and the leader epoch. No CRC covers them, and the guarantee states that limit.
+func (s step) flipInBatch(eligible func(base model.Offset) bool) damage {
+	return func(f *os.File, content []byte) (string, error) {
+		var positions []int
+		for start, end := 0, 0; start+magicAt < len(content); start = end {
+			end = start + leaderEpochAt + int(binary.BigEndian.Uint32(content[start+lengthAt:]))
+			if end <= start+magicAt || end > len(content) {
+				break
+			}
+			if eligible(model.Offset(binary.BigEndian.Uint64(content[start:]))) {
+				inBody := start + magicAt + s.rand.IntN(end-start-magicAt)
+				positions = append(positions, inBody, inBody, inBody, start+lengthAt+s.rand.IntN(4))
+			}
+		}
+		if len(positions) == 0 {
+			return "", errSkipped
+		}
+		return s.flipAt(f, content, plan.Pick(s.rand, positions...))
+	}
+}
+
+func (s step) zeroPage(f *os.File, content []byte) (string, error) {
+	const pageSize = 4096
+	position := s.rand.IntN(len(content)) / pageSize * pageSize
+	_, err := f.WriteAt(make([]byte, min(pageSize, len(content)-position)), int64(position))
+	return fmt.Sprintf("the page at byte %d is zeroed", position), err
+}
+
+func (s step) truncate(f *os.File, content []byte) (string, error) {
+	size := s.rand.IntN(len(content))
+	return fmt.Sprintf("truncated from %d to %d bytes", len(content), size), f.Truncate(int64(size))
+}
+
+func deleteFile(f *os.File, _ []byte) (string, error) {
+	if neverDeleted.MatchString(f.Name()) {
+		return "", errSkipped
+	}
+	return "deleted", os.Remove(f.Name())
+}
+
+// corruptEveryReplica damages different batches of one topic on each broker. The guarantee does not extend that to compacted topics.
+func (s step) corruptEveryReplica(context.Context) error {
+	t := plan.Pick(s.rand, s.Topics.Where(func(t *workload.Topic) bool { return !t.Compacted })...)
+	brokers, result := s.Main.Brokers(), errSkipped
+	for i, n := range brokers {
+		n.DiskAccess.Lock()
+		n.Damaged.Store(true)
+		for _, p := range t.Model.Partitions() {
+			paths, err := filepath.Glob(filepath.Join(n.Dir, "data*", p.String(), "*.log"))
+			s.Must(err)
+			committed := p.End()
+			own := func(base model.Offset) bool { return base < committed && int(base)%len(brokers) == i }
+			if s.damage(n, slices.DeleteFunc(paths, func(string) bool { return !s.oneIn(3) }), s.flipInBatch(own)) == nil {
+				result = nil
+			}
+		}
+		n.DiskAccess.Unlock()
+	}
+	return result
+}
+
+// loseObject deletes an object from the bucket while the brokers still have its records.
+func (s step) loseObject(ctx context.Context) error {
+	t := plan.Pick(s.rand, s.Topics.Where(func(t *workload.Topic) bool { return t.Tiered && !t.Disposable })...)
+	return site.RetryFor(ctx, workload.LocalRetention, func(context.Context) error {
+		objects, err := s.Main.SegmentObjects(ctx)
+		s.Must(err)
+		local := time.Now().Add(-workload.LocalRetention * 3 / 4)
+		objects = slices.DeleteFunc(objects, func(o site.SegmentObject) bool {
+			return o.Partition.Topic != t.Name || !t.Model.Partitions()[o.Partition.Partition].SentAfter(model.Offset(o.Start), local)
+		})
+		if len(objects) == 0 {
+			return errSkipped
+		}
+		key := plan.Pick(s.rand, objects...).Key
+		s.note("%s", key)
+		return s.Bucket.Delete(ctx, key)
+	})
+}

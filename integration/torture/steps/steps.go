@@ -1,0 +1,108 @@
+//go:build linux
+
+// Package steps performs the faults and the operator actions of the torture test. Operator actions use only the manual's commands.
+// Any step can overlap with any other that its class allows, so a command can fail, and can take effect although it has failed.
+package steps
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"kvorum/integration/torture/plan"
+	"kvorum/integration/torture/site"
+	"kvorum/integration/torture/timeline"
+	"kvorum/integration/torture/workload"
+	"kvorum/internal/clock"
+)
+
+// Failed is the check that each procedure of the manual completes, at the latest when the faults have ended.
+const Failed timeline.Check = "procedure"
+
+// System is what the steps act on.
+type System struct {
+	*site.Site
+	Main   *site.Cluster
+	Topics *workload.Topics
+	// Previous is the binary of an earlier release, or empty.
+	Previous string
+
+	// These faults replace each other instead of adding up, so only one of each runs at a time.
+	dnsFault, bucketFault, clockFault sync.Mutex
+	// These actions do not overlap with themselves.
+	restarting, renewing sync.Mutex
+	lastTopic            atomic.Int64
+}
+
+// step is a plan.Step in progress.
+type step struct {
+	*System
+	plan.Step
+	// node can belong to any cluster.
+	node *site.Node
+	rand *rand.Rand
+}
+
+type kind struct {
+	plan.Kind
+	// run returns errSkipped if the step has had no effect. Any other error is a violation. The context ends some minutes after the round.
+	run func(step, context.Context) error
+}
+
+var errSkipped = errors.New("skipped")
+
+var kinds = slices.Concat(
+	processFaults,
+	networkFaults,
+	diskFaults,
+	corruptions,
+	topicActions,
+	clusterActions,
+)
+
+// Kinds describes all steps to the generator.
+func Kinds() (all []plan.Kind) {
+	for _, k := range kinds {
+		all = append(all, k.Kind)
+	}
+	return all
+}
+
+// Perform runs a step to its end, and reports whether it has had its effect.
+func (sys *System) Perform(ctx context.Context, planned plan.Step, node *site.Node) bool {
+	i := slices.IndexFunc(kinds, func(k kind) bool { return k.Name == planned.Kind })
+	if i < 0 {
+		sys.T.Errorf("the plan has a step of the unknown kind %q", planned.Kind)
+		return false
+	}
+	err := kinds[i].run(step{sys, planned, node, planned.Rand()}, ctx)
+	if err != nil && !errors.Is(err, errSkipped) {
+		sys.Timeline.Fail(Failed, "%s: %v", planned.Kind, err)
+	}
+	return err == nil
+}
+
+func (s step) note(format string, args ...any) { s.Timeline.Note(s.Kind, format, args...) }
+
+// hold waits for the duration of a fault.
+func (s step) hold(ctx context.Context, subject any) error {
+	s.note("%v, for %vs", subject, s.For)
+	clock.Sleep(ctx, s.For.Duration())
+	s.note("ends: %v", subject)
+	return nil
+}
+
+func (s step) oneIn(n int) bool { return s.rand.IntN(n) == 0 }
+
+// try returns errSkipped for a command that other faults may have prevented.
+func try(result site.Result) error {
+	if result.Status != 0 {
+		return errSkipped
+	}
+	return nil
+}
+
+func tiered(l plan.Layout) bool { return l.Tiered }

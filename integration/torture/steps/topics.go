@@ -1,0 +1,180 @@
+//go:build linux
+
+package steps
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/integration/torture/age"
+	"kvorum/integration/torture/model"
+	"kvorum/integration/torture/plan"
+	"kvorum/integration/torture/site"
+	"kvorum/integration/torture/workload"
+)
+
+var topicActions = []kind{
+	{plan.Kind{Name: "retention", Weight: 8, Longest: 1}, onTopic(deletes, step.changeRetention)},
+	{plan.Kind{Name: "topic-config", Weight: 3, Longest: 1}, onTopic(anyTopic, step.changeConfig)},
+	{plan.Kind{Name: "trim", Weight: 4, Longest: 1}, onTopic(deletes, step.trim)},
+	{plan.Kind{Name: "add-partition", Weight: 1, Longest: 1}, onTopic(disposable, step.addPartition)},
+	{plan.Kind{Name: "recreate", Weight: 3, Longest: 1}, onTopic(disposable, step.recreate)},
+	{plan.Kind{Name: "undelete", Weight: 3, Longest: 10}, onTopic(disposable, step.undelete)},
+}
+
+const disposablePrefix = "scratch-"
+
+var (
+	oneDay  = model.Retention{Ms: age.Day.Milliseconds(), Bytes: model.Unlimited}
+	oneWeek = model.Retention{Ms: age.Week.Milliseconds(), Bytes: model.Unlimited}
+)
+
+// CreateTopics creates the topics with which a run starts.
+func (sys *System) CreateTopics(ctx context.Context) error {
+	tiered := sys.Main.Layout.Tiered
+	for _, spec := range []workload.Spec{
+		{Name: "events", Partitions: 2, Retention: oneDay},
+		{Name: "history", Partitions: 2, Retention: model.Forever, Tiered: tiered},
+		{Name: "table", Partitions: 2, Retention: model.Forever, Compacted: true},
+		{Name: "cache", Partitions: 1, Retention: oneWeek, Compacted: true},
+		{Name: sys.newTopicName(), Partitions: 1, Retention: model.Forever, Disposable: true, Tiered: tiered},
+		{Name: sys.newTopicName(), Partitions: 1, Retention: oneDay, Disposable: true},
+	} {
+		if _, err := sys.Topics.Create(ctx, spec); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (sys *System) newTopicName() string { return fmt.Sprint(disposablePrefix, sys.lastTopic.Add(1)) }
+
+// TidyTopics runs after an audit. It trims old records, so that the disk usage can level off, and deletes the topics that delayed requests have
+// created or restored.
+func (sys *System) TidyTopics(ctx context.Context) {
+	topics := sys.Topics.All()
+	for _, t := range topics {
+		t.Model.Drained()
+		for _, p := range t.Model.Partitions() {
+			if before := p.EndAt(time.Now().Add(-2 * age.Week)); before > 0 && t.Deletes() {
+				t.Trim(ctx, p, before)
+			}
+		}
+	}
+	client := sys.Main.NewClient()
+	defer client.Close()
+	existing, err := kadm.NewClient(client).ListTopics(ctx)
+	if err != nil {
+		return // The next round tries again.
+	}
+	for name := range existing {
+		if strings.HasPrefix(name, disposablePrefix) && !slices.ContainsFunc(topics, func(t *workload.Topic) bool { return t.Name == name }) {
+			sys.Main.Run(ctx, "topic delete %s --yes", name)
+		}
+	}
+}
+
+func anyTopic(*workload.Topic) bool     { return true }
+func deletes(t *workload.Topic) bool    { return t.Deletes() }
+func disposable(t *workload.Topic) bool { return t.Disposable }
+
+// onTopic runs an action on an eligible topic that no other step is changing.
+func onTopic(eligible func(*workload.Topic) bool, action func(step, context.Context, *workload.Topic) error) func(step, context.Context) error {
+	return func(s step, ctx context.Context) error {
+		topics := s.Topics.Where(eligible)
+		if len(topics) == 0 {
+			return errSkipped
+		}
+		t := plan.Pick(s.rand, topics...)
+		if !t.Changing.TryLock() {
+			return errSkipped
+		}
+		defer t.Changing.Unlock()
+		if !slices.Contains(s.Topics.All(), t) {
+			return errSkipped
+		}
+		return action(s, ctx, t)
+	}
+}
+
+// checkRecurrence keeps the name of a topic from being used again if a request for it may still arrive.
+func checkRecurrence(t *workload.Topic, result site.Result) error {
+	t.RequestsInFlight = t.RequestsInFlight || result.MayRecur()
+	return try(result)
+}
+
+func (s step) changeRetention(ctx context.Context, t *workload.Topic) error {
+	to := plan.Pick(s.rand, model.Forever, model.Forever, model.Forever, oneDay, oneDay, oneWeek, model.Retention{Ms: model.Unlimited, Bytes: 64 << 10})
+	change := t.Model.ChangingRetention(to)
+	result := s.Main.Run(ctx, "topic alter-config %s --set retention.ms=%d --set retention.bytes=%d --yes", t.Name, to.Ms, to.Bytes)
+	if result.Status == 0 {
+		t.Model.ChangedRetention(change, result.MayRecur(), time.Now())
+	}
+	return checkRecurrence(t, result)
+}
+
+// changeConfig makes changes that must not delete any record.
+func (s step) changeConfig(ctx context.Context, t *workload.Topic) error {
+	changes := []string{
+		"--set flush.messages=1", "--delete flush.messages", "--set compression.type=zstd", "--delete compression.type",
+		"--set index.interval.bytes=256", "--set min.cleanable.dirty.ratio=0.01",
+	}
+	if s.Main.Layout.Tiered && !t.Compacted {
+		changes = append(changes, "--set remote.storage.enable=true")
+	}
+	return checkRecurrence(t, s.Main.Run(ctx, "topic alter-config %s %s --yes", t.Name, plan.Pick(s.rand, changes...)))
+}
+
+func (s step) trim(ctx context.Context, t *workload.Topic) error {
+	p := plan.Pick(s.rand, t.Model.Partitions()...)
+	return checkRecurrence(t, t.Trim(ctx, p, p.EndAt(time.Now().Add(-plan.Pick(s.rand, 0, age.Day/3, age.Day, age.Week)))))
+}
+
+func (s step) addPartition(ctx context.Context, t *workload.Topic) error {
+	count := len(t.Model.Partitions()) + 1
+	if err := checkRecurrence(t, s.Main.Run(ctx, "topic add-partitions %s --total %d", t.Name, count)); err != nil {
+		return err
+	}
+	t.Model.Grow(count)
+	return nil
+}
+
+// recreate replaces a topic with one of a random kind, often under the same name.
+func (s step) recreate(ctx context.Context, t *workload.Topic) error {
+	s.Topics.Remove(t)
+	name := t.Name
+	deletion := s.Main.Run(ctx, "topic delete %s --yes %s", t.Name, plan.Pick(s.rand, "", "--purge"))
+	if deletion.MayRecur() || t.RequestsInFlight || s.oneIn(2) {
+		name = s.newTopicName()
+	}
+	return s.createDisposable(ctx, name)
+}
+
+func (s step) createDisposable(ctx context.Context, name string) error {
+	spec := workload.Spec{Name: name, Partitions: 1, Retention: plan.Pick(s.rand, model.Forever, oneDay), Disposable: true, Compacted: s.oneIn(3)}
+	spec.Tiered = s.Main.Layout.Tiered && !spec.Compacted
+	return site.Retry(ctx, func() error {
+		_, err := s.Topics.Create(ctx, spec)
+		if err != nil {
+			spec.Name = s.newTopicName()
+		}
+		return err
+	})
+}
+
+// undelete gives the topic up if a fault interferes, because the restore window is short. A topic that is restored must be complete.
+func (s step) undelete(ctx context.Context, t *workload.Topic) error {
+	s.Topics.Remove(t)
+	if !s.Main.Run(ctx, "topic delete %s --yes", t.Name).MayRecur() && s.hold(ctx, t.Name) == nil &&
+		checkRecurrence(t, s.Main.Run(ctx, "topic restore --yes -- %v", t.ID)) == nil {
+		s.Topics.Add(t)
+		return nil
+	}
+	return cmp.Or(s.createDisposable(ctx, s.newTopicName()), errSkipped)
+}

@@ -1,0 +1,169 @@
+package torture
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/process"
+	"kvorum/integration/torture/plan"
+	"kvorum/integration/torture/site"
+	"kvorum/integration/torture/steps"
+	"kvorum/integration/torture/timeline"
+	"kvorum/internal/testrepo"
+	"kvorum/internal/testseeds"
+	"kvorum/internal/testtier"
+)
+
+const (
+	// lastRelease is the release from which the working tree is upgraded, and to which it is downgraded.
+	lastRelease = "741bd2d3"
+	// jobVariable passes a job's file to the process that performs it.
+	jobVariable = "KVORUM_TORTURE_JOB"
+	planFile    = "plan.json"
+	resultFile  = "result.json"
+)
+
+// job is one run of a plan.
+type job struct {
+	Plan             plan.Plan
+	Binary, Previous string
+	// Limit, if set, is the time after which no further round starts.
+	Limit time.Duration
+	Dir   string
+}
+
+type result struct {
+	Violations []timeline.Violation
+	Performed  map[string]int // by kind of step
+	Took       time.Duration
+}
+
+// TestTorture runs one fixed seed, unless the variables in docs/internals/torture.md select something else.
+func TestTorture(t *testing.T) {
+	testtier.Peers(t)
+	if path := os.Getenv(jobVariable); path != "" {
+		readJSON[job](t, path).perform(t)
+		return
+	}
+	testtier.Needs(t, "root and unshare, to create namespaces", exec.Command(site.Isolation[0], append(site.Isolation[1:], "true")...).Run())
+	j := jobFromEnvironment(t)
+	found, dir := j.run(t)
+	t.Logf("seed %d ran for %v, and performed these steps: %v", j.Plan.Seed, found.Took.Round(time.Second), found.Performed)
+	for _, v := range found.Violations {
+		t.Error(v)
+	}
+	if !t.Failed() {
+		return
+	}
+	t.Logf("%s has the timeline and the logs. To repeat the run: make torture PLAN=%s", dir, filepath.Join(dir, planFile))
+	if os.Getenv("KVORUM_TORTURE_SHRINK") != "" && len(found.Violations) > 0 {
+		t.Logf("the smallest run that fails in the same way is in %s", cmp.Or(j.shrink(t, found.Violations[0]), dir))
+	}
+}
+
+func jobFromEnvironment(t *testing.T) job {
+	j := job{Binary: os.Getenv("KVORUM_TORTURE_BINARY"), Previous: os.Getenv("KVORUM_TORTURE_PREVIOUS")}
+	if j.Binary == "" {
+		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, lastRelease)
+	}
+	if text := os.Getenv("KVORUM_TORTURE_TIME"); text != "" && os.Getenv("KVORUM_TORTURE_PLAN") == "" {
+		var err error
+		if j.Limit, err = time.ParseDuration(text); err != nil || j.Limit <= 0 {
+			t.Fatalf("invalid time %q: use a duration such as 20m", text)
+		}
+		seed, _ := testseeds.Range(t, 1)
+		j.Plan = plan.Generate(seed, 2*j.Limit, selectedKinds(t))
+		return j
+	}
+	// The plan of the fixed seed is stored, so that a change to the generator does not change what CI tests.
+	j.Plan = readJSON[plan.Plan](t, cmp.Or(os.Getenv("KVORUM_TORTURE_PLAN"), filepath.Join("testdata", planFile)))
+	return j
+}
+
+func selectedKinds(t *testing.T) []plan.Kind {
+	all, names := steps.Kinds(), os.Getenv("KVORUM_TORTURE_STEPS")
+	if names == "" {
+		return all
+	}
+	var selected []plan.Kind
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(all, func(k plan.Kind) bool { return k.Name == name })
+		if i < 0 {
+			t.Fatalf("unknown step %q; docs/internals/torture.md lists the steps", name)
+		}
+		selected = append(selected, all[i])
+	}
+	return selected
+}
+
+// run performs the job in a child process, and returns the directory of its files.
+func (j job) run(t *testing.T) (result, string) {
+	base := cmp.Or(os.Getenv("KVORUM_LOGS"), testrepo.Path(".cache", "torture"))
+	j.Dir = filepath.Join(base, fmt.Sprintf("seed-%d-%s", j.Plan.Seed, time.Now().Format("20060102-150405")))
+	if err := errors.Join(os.MkdirAll(base, 0o755), os.Mkdir(j.Dir, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	jobFile := filepath.Join(t.TempDir(), "job.json")
+	writeJSON(t, jobFile, j)
+	writeJSON(t, filepath.Join(j.Dir, planFile), j.Plan)
+	t.Logf("follow the run in %s", filepath.Join(j.Dir, "timeline.txt"))
+	err := process.Start(t, process.Spec{
+		Name: "the harness", Path: site.Isolation[0], Args: append(site.Isolation[1:], os.Args[0], "-test.run=^TestTorture$", "-test.v"),
+		Env: []string{jobVariable + "=" + jobFile, "KVORUM_PEERS=required"}, Log: filepath.Join(j.Dir, "harness.log"),
+	}).Err()
+	if err != nil {
+		t.Errorf("%v; see %s", err, filepath.Join(j.Dir, "harness.log"))
+	}
+	return readJSON[result](t, filepath.Join(j.Dir, resultFile)), j.Dir
+}
+
+// shrink returns the directory of the smallest run that fails the same check, if there is one.
+func (j job) shrink(t *testing.T, first timeline.Violation) (smallest string) {
+	j.Limit, j.Plan.Rounds = 0, j.Plan.Rounds[:first.Round]
+	plan.Shrink(j.Plan, func(candidate plan.Plan) bool {
+		j.Plan = candidate
+		found, dir := j.run(t)
+		fails := slices.ContainsFunc(found.Violations, func(v timeline.Violation) bool { return v.Check == first.Check })
+		if t.Logf("fails in the same way: %t", fails); fails {
+			smallest, dir = dir, smallest
+		}
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+		return fails
+	})
+	return smallest
+}
+
+func readJSON[T any](t *testing.T, path string) (value T) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &value)
+	}
+	if err != nil {
+		t.Fatalf("read %s: %v", path, err)
+	}
+	return value
+}
+
+func writeJSON(t *testing.T, path string, value any) {
+	t.Helper()
+	text, err := json.MarshalIndent(value, "", "  ")
+	if err == nil {
+		err = os.WriteFile(path, append(text, '\n'), 0o644)
+	}
+	if err != nil {
+		t.Fatalf("write %s: %v", path, err)
+	}
+}

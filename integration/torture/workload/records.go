@@ -1,0 +1,162 @@
+//go:build linux
+
+package workload
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/integration/torture/age"
+	"kvorum/integration/torture/model"
+	"kvorum/integration/torture/plan"
+	"kvorum/internal/clock"
+)
+
+const (
+	sendInterval = 200 * time.Millisecond
+	pollInterval = 500 * time.Millisecond
+	// DeliveryTimeout ends a producer that retries for too long. It must be shorter than the scaled producer.id.expiration.ms, after which a retry
+	// can be a duplicate.
+	DeliveryTimeout = age.Day / 2
+)
+
+// Sessions returns a task that runs one client after another, each for a random time. The cluster must expire what they leave behind.
+func Sessions(r *rand.Rand, session func(context.Context, *rand.Rand)) func(context.Context) {
+	return func(ctx context.Context) {
+		for clock.Sleep(ctx, sendInterval) {
+			limited, cancel := context.WithTimeout(ctx, plan.Pick(r, age.Day/3, age.Day, 2*age.Week))
+			session(limited, r)
+			cancel()
+		}
+	}
+}
+
+// producerOptions keep the client from hiding a sequence error by starting a new epoch, which could duplicate records.
+func producerOptions(r *rand.Rand) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.StopProducerOnDataLossDetected(),
+		kgo.ProducerBatchCompression(plan.Pick(r, kgo.NoCompression(), kgo.NoCompression(), kgo.SnappyCompression(), kgo.Lz4Compression())),
+	}
+}
+
+// produce does not wait for acknowledgments, so that several requests are in flight when a leader fails.
+func (t *Topic) produce(ctx context.Context, r *rand.Rand) {
+	ctx, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	s := sender{client: t.Cluster.NewClient(producerOptions(r)...), producer: &model.Producer{Name: "an idempotent producer"}, rand: r}
+	defer s.client.Close()
+	for clock.Sleep(ctx, sendInterval) {
+		p := plan.Pick(r, t.Model.Partitions()...)
+		for range 1 + r.IntN(4) {
+			overdue := time.AfterFunc(DeliveryTimeout, giveUp)
+			s.send(ctx, t, p, func(err error) {
+				if overdue.Stop(); err != nil && ctx.Err() == nil {
+					t.Cluster.Site.Timeline.Note("producer", "%v: %v", p, err)
+					giveUp()
+				}
+			})
+		}
+	}
+}
+
+type sender struct {
+	client      *kgo.Client
+	producer    *model.Producer
+	transaction *model.Transaction
+	rand        *rand.Rand
+}
+
+func (s sender) send(ctx context.Context, t *Topic, p *model.Partition, done func(error)) {
+	key, tombstone := t.keys.next(s.rand, p.Index, s.transaction == nil)
+	record := model.Record{Key: key, Timestamp: time.Now().Truncate(time.Millisecond)}
+	if !tombstone {
+		record.Value = newValue(s.rand, !t.Compacted)
+	}
+	id := p.Sending(record, s.producer, s.transaction)
+	s.client.Produce(ctx, &kgo.Record{
+		Topic: t.Name, Partition: p.Index, Key: []byte(key), Value: record.Value, Timestamp: record.Timestamp,
+		Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, id)}},
+	}, func(sent *kgo.Record, err error) {
+		if err == nil && sent.Offset >= 0 { // The response to a duplicate can lack the offset.
+			p.Acknowledged(id, model.Offset(sent.Offset))
+		}
+		done(err)
+	})
+}
+
+func newValue(r *rand.Rand, mayBeLarge bool) []byte {
+	size := 1 + r.IntN(400)
+	if mayBeLarge && r.IntN(200) == 0 {
+		size *= 400
+	}
+	value := make([]byte, size)
+	for i := range value {
+		value[i] = 'a' + byte(r.IntN(4))
+	}
+	return value
+}
+
+// RecordOf converts a record that was read from a Topic. If it has no valid ID, the model reports it.
+func RecordOf(r *kgo.Record) model.Record {
+	record := model.Record{Offset: model.Offset(r.Offset), Key: string(r.Key), Value: r.Value, Timestamp: r.Timestamp}
+	if len(r.Headers) == 1 {
+		if id, err := strconv.ParseInt(string(r.Headers[0].Value), 10, 64); err == nil {
+			record.ID = model.ID(id)
+		}
+	}
+	return record
+}
+
+// keyWindow selects keys from a range that moves. A key that has left the range is never written again, so that no later record hides the loss
+// of its last value or its tombstone.
+type keyWindow struct {
+	mu    sync.Mutex
+	first map[int32]int // by partition
+}
+
+const (
+	windowKeys = 12
+	// One in survivorRate keys leaves the range without a tombstone.
+	survivorRate = 20
+)
+
+func (k *keyWindow) next(r *rand.Rand, partition int32, mayMove bool) (key string, tombstone bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.first == nil {
+		k.first = map[int32]int{}
+	}
+	first := k.first[partition]
+	if mayMove && r.IntN(8) == 0 {
+		k.first[partition]++
+		return fmt.Sprint("k", first), first%survivorRate != 0
+	}
+	return fmt.Sprint("k", first+r.IntN(windowKeys)), r.IntN(20) == 0
+}
+
+// consume reads the topic from its start, and checks what the leaders serve during faults.
+func (t *Topic) consume(ctx context.Context, _ *rand.Rand) {
+	const reader = "a consumer"
+	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	defer client.Close()
+	next := map[int32]model.Offset{}
+	for clock.Sleep(ctx, pollInterval) {
+		fetches := client.PollFetches(ctx)
+		partitions := t.Model.Partitions()
+		for r := range fetches.RecordsAll() {
+			p, record := partitions[r.Partition], RecordOf(r)
+			p.Consumed(reader, record)
+			// The guarantee lets consumers skip the prefix that a damaged leader lacks.
+			if from := next[r.Partition]; from < record.Offset && !t.Cluster.Damaged() {
+				p.Skipped(reader, from, record.Offset, time.Now())
+			}
+			next[r.Partition] = record.Offset + 1
+		}
+	}
+}
