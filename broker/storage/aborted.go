@@ -48,8 +48,8 @@ func abortedIn(all []*segment, from, upTo kafka.Offset) ([]AbortedTransaction, e
 			if a.Last >= from && a.First < upTo {
 				found = append(found, a)
 			}
-			if a.LastStable >= upTo {
-				return found, nil // Transactions that were aborted later started at or after upTo.
+			if a.EndsSearch(upTo) {
+				return found, nil
 			}
 		}
 	}

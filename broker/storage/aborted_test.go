@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"slices"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -146,5 +148,32 @@ func TestLastStableAfterRetention(t *testing.T) {
 	}
 	if l.SetHighWatermark(5); l.LastStable() != 5 {
 		t.Errorf("last stable offset after the abort: got %d, want 5", l.LastStable())
+	}
+}
+
+// TestAbortAfterATruncatedAppend truncates the transaction from which an earlier index entry has taken its last stable offset.
+func TestAbortAfterATruncatedAppend(t *testing.T) {
+	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/data/orders-3"))
+	record := func(at kafka.Offset, id kafka.ProducerID) []byte {
+		b := batch.NewBuilder(batch.Compression{})
+		if id >= 0 {
+			b.SetProducer(id, 0, 0, true)
+		}
+		b.Add(testNow, nil, []byte("value"))
+		return b.AppendTo(nil, at, 0)
+	}
+	abort := func(at kafka.Offset, id kafka.ProducerID) []byte {
+		return batch.AppendEndTxn(nil, at, 0, testNow, batch.EndTxn{ProducerID: id})
+	}
+	follow := func(batches ...[]byte) error {
+		_, err := l.AppendFollower(slices.Concat(batches...), testNow)
+		return err
+	}
+	err := errors.Join(follow(record(0, 7), abort(1, 7), record(2, -1), record(3, -1), record(4, 8)), l.TruncateTo(2), follow(record(2, 9), abort(3, 9)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := l.AbortedTransactions(0, 4); err != nil || len(got) != 2 {
+		t.Errorf("got %v, %v; want the transactions of producers 7 and 9", got, err)
 	}
 }

@@ -110,7 +110,7 @@ func (t *task) searchAborts(a *abortSearch, e core.Extent) error {
 			// A producer has one transaction at a time, so any later marker shows that its transaction in the range has ended.
 			delete(open, x.Producer)
 		}
-		if x.LastStable >= a.end {
+		if x.EndsSearch(a.end) {
 			clear(open)
 		}
 	}

@@ -171,7 +171,8 @@ func TestWrongIndexesDoNotChangeResults(t *testing.T) {
 func TestMarkersOverrideACorruptTransactionIndex(t *testing.T) {
 	t.Parallel()
 	// The transaction index ends the object. Its last entry ends with four numbers of 8 bytes: the producer, and the first, last and last stable offset.
-	for field, fromEnd := range map[string]int{"producer": 25, "first offset": 17, "last offset": 9} {
+	// The last stable offset moves beyond the marker, where a follower can also have put it.
+	for field, fromEnd := range map[string]int{"producer": 25, "first offset": 17, "last offset": 9, "last stable offset": 1} {
 		f := newFixture(t)
 		f.write(-1, 0, 10, testNow)
 		f.write(-1, 0, 10, testNow)

@@ -104,9 +104,7 @@ func parseIndex(index object.Index, data []byte, s core.Segment) (any, error) {
 	switch index {
 	case object.TransactionIndex:
 		list, err := storage.ParseTransactionIndex(data)
-		if err == nil && slices.ContainsFunc(list, func(a storage.AbortedTransaction) bool {
-			return a.Last < s.Start || a.Last > s.Last || a.LastStable > a.Last+1
-		}) {
+		if err == nil && slices.ContainsFunc(list, func(a storage.AbortedTransaction) bool { return a.Last < s.Start || a.Last > s.Last }) {
 			err = fmt.Errorf("an entry does not fit a segment with offsets %d to %d", s.Start, s.Last)
 		}
 		return list, err

@@ -18,8 +18,16 @@ type AbortedTransaction struct {
 	Producer kafka.ProducerID
 	First    kafka.Offset // offset of the first record
 	Last     kafka.Offset // offset of the abort marker
-	// LastStable is the last stable offset at the time the marker was written. No transaction that was aborted later started below it.
+	// LastStable is the last stable offset at the time the marker was written. Use EndsSearch to interpret it.
 	LastStable kafka.Offset
+}
+
+// EndsSearch reports whether every transaction that was aborted later started at or after an offset.
+//
+// A follower appends many batches at once, so its LastStable can be the first offset of a transaction that starts after the marker, as in Apache Kafka.
+// Such a value proves nothing, because a truncation may since have replaced the batches in between.
+func (a AbortedTransaction) EndsSearch(upTo kafka.Offset) bool {
+	return upTo <= a.LastStable && a.LastStable <= a.Last+1
 }
 
 // Txn lists the aborted transactions whose markers are in a segment, in marker order (TransactionIndex). The file exists only if the segment has
