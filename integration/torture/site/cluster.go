@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/plan"
@@ -24,12 +26,17 @@ type Cluster struct {
 	ID     string
 	// Dir is the operator's workstation. It holds the authorities, admin.properties and the node directories.
 	Dir string
+	// MetadataReverted is true from a recovery that may lose recent metadata changes until the next audit has ended.
+	MetadataReverted atomic.Bool
 
 	credentials credentials
 
 	mu       sync.Mutex
 	nodes    []*Node
 	problems []*Problem
+	// At most one node has a wrong clock.
+	wrongClock     *Node
+	clockCorrected time.Time
 }
 
 // Roles is a value of process.roles.

@@ -23,6 +23,19 @@ import (
 // MetadataDir is the directory of the metadata log, on a node's first disk.
 const MetadataDir = "__cluster_metadata-0"
 
+// SessionTimeout is the session timeout of all groups. With the default, a member that fails to leave would stall its group for a whole round.
+const SessionTimeout = 8 * time.Second
+
+func groupTimeouts() map[string]string {
+	session := fmt.Sprint(SessionTimeout.Milliseconds())
+	return map[string]string{
+		"group.initial.rebalance.delay.ms":  "200",
+		"group.consumer.session.timeout.ms": session, "group.consumer.min.session.timeout.ms": session,
+		"group.share.session.timeout.ms": session, "group.share.min.session.timeout.ms": session,
+		"group.share.record.lock.duration.ms": session, "group.share.min.record.lock.duration.ms": session,
+	}
+}
+
 // Node is a machine that runs one kvorum server. It is safe for concurrent use.
 type Node struct {
 	Cluster *Cluster
@@ -90,6 +103,7 @@ func (n *Node) Install() {
 		n.Disks = append(n.Disks, Disk{disk.MountImage(s.T, dir), dir})
 	}
 	configs := age.Properties(n.Cluster.Features())
+	maps.Copy(configs, groupTimeouts())
 	maps.Copy(configs, map[string]string{
 		"process.roles": string(n.Roles), "log.dirs": strings.Join(dirs, ","),
 		"kvorum.metrics.listener": n.MetricsAddress(), "delegation.token.secret.key": "secret-of-" + n.Cluster.Name,
@@ -147,7 +161,23 @@ func (s *Site) ReadProperties(path string) map[string]string {
 }
 
 // SetClock sets the offset of the server's wall clock, if its binary has hooks.
-func (n *Node) SetClock(offset time.Duration) { n.Cluster.Site.Must(jump.Set(n.clockFile(), offset)) }
+func (n *Node) SetClock(offset time.Duration) {
+	c := n.Cluster
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.Site.Must(jump.Set(n.clockFile(), offset)); offset != 0 {
+		c.wrongClock = n
+	} else if c.wrongClock == n {
+		c.wrongClock, c.clockCorrected = nil, time.Now()
+	}
+}
+
+// ClockWrongSince reports whether any node's clock has been wrong after a time.
+func (c *Cluster) ClockWrongSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.wrongClock != nil || c.clockCorrected.After(t)
+}
 
 func (n *Node) clockFile() string { return filepath.Join(n.Dir, "clock") }
 
