@@ -6,6 +6,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/clock"
+	"kvorum/internal/periodic"
 )
 
 // The coordinators remove offsets, groups, transactional IDs and the state of deleted topics by age. They measure that age with the latest confirmed time,
@@ -48,6 +49,7 @@ func (b *Broker) confirmCoordinators(ctx context.Context) {
 			for _, r := range b.stateLogs {
 				r.Confirm(c.NowMs, confirmationLifetime(own)-time.Since(requested))
 			}
+			periodic.CoordinatorConfirmation.Done()
 		}
 		if !clock.Sleep(ctx, pause) {
 			return

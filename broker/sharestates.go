@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 )
@@ -40,7 +41,9 @@ func (b *Broker) pruneShareState(p kafka.PartitionID, epoch kafka.LeaderEpoch, b
 	if err := partition.Log().Flush(); err != nil {
 		return err
 	}
-	return partition.AdvanceLogStart(epoch, before)
+	err = partition.AdvanceLogStart(epoch, before)
+	periodic.ShareStatePrune.DoneIf(err == nil)
+	return err
 }
 
 // shareCoordinator returns the broker that stores a part of a share group's state. id is the ID of a sharestate.Part. The state topic is created on

@@ -11,7 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
+	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/snapshot"
@@ -68,6 +70,7 @@ func (i *integrity) check(ctx context.Context) error {
 		return nil
 	}
 	err := files.verify(ctx)
+	periodic.MetadataVerification.DoneIf(err == nil)
 	if errors.Is(err, nodedir.ErrCorrupt) {
 		i.report(err)
 	}
@@ -141,7 +144,7 @@ func (n *running) awaitDamage(ctx context.Context, c *controllerRole) error {
 		case <-deleted:
 			deleted = nil
 			clock.Sleep(ctx, deletionDelay)
-		case <-time.After(verifyInterval):
+		case <-time.After(aging.Scale(verifyInterval)):
 		}
 		if err := n.integrity.check(ctx); err != nil && !errors.Is(err, nodedir.ErrCorrupt) && ctx.Err() == nil {
 			n.options.Logger.Warn("cannot verify the metadata log", "error", err)

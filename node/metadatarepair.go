@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -134,7 +135,7 @@ func (n *running) replaceMetadata(ctx context.Context, r *repairRecord) error {
 	if err != nil {
 		return err
 	}
-	if last != nil && r.Time.Sub(last.Time).Abs() < repairInterval {
+	if last != nil && r.Time.Sub(last.Time).Abs() < aging.Scale(repairInterval) {
 		return fmt.Errorf("it was already repaired at %s, so the disk is probably failing; replace the disk, or delete %s to allow another repair",
 			last.Time.Format(time.RFC3339), corruptDir(n.cfg))
 	}

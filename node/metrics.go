@@ -57,7 +57,7 @@ type statusSources struct {
 // handler serves /metrics, /health and /ready.
 func (o *statusSources) handler() *http.ServeMux {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(o.meter, diskCollector{o.disks}, collectors.NewGoCollector(),
+	registry.MustRegister(o.meter, diskCollector{o.disks}, taskCollector{o.controller}, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	if o.controller != nil {
 		registry.MustRegister(o.controller.Collector())

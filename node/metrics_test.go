@@ -72,6 +72,7 @@ func TestMetricsAndHealth(t *testing.T) {
 		"\nkafka_group_coordinator_offset_commit_total 1\n",
 		"\nkafka_server_broker_state 3\n",
 		"\nkvorum_broker_fenced 0\n",
+		"\nkvorum_task_completions_total{task=\"token_expiry\"} 0\n",
 		"\nkafka_controller_active_controller_count 1\n",
 		"\nkafka_socket_server_connection_count ",
 		"\nprocess_open_fds ", "\ngo_goroutines ",

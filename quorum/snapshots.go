@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -146,7 +148,7 @@ func (s *snapshotCatalog) loaded() {
 
 // snapshotLoop generates and deletes snapshots until ctx is done. It works on immutable images, so it never blocks the event loop.
 func (c *Controller) snapshotLoop(ctx context.Context) {
-	clean := time.NewTicker(cleanInterval)
+	clean := time.NewTicker(aging.Scale(cleanInterval))
 	defer clean.Stop()
 	start := time.Now()
 	lastBytes, lastTime := int64(0), start
@@ -214,6 +216,7 @@ func (s *snapshotCatalog) save(state *core.State) error {
 	s.mu.Lock()
 	s.latest.at, s.latest.bytes = time.Now(), info.Size
 	s.mu.Unlock()
+	periodic.ControllerSnapshot.Done()
 	s.logger.Info("generated snapshot", "snapshot", snapshot.Name(id), "bytes", info.Size)
 	return nil
 }
@@ -237,6 +240,7 @@ func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 		if err := store.TrimTo(start); err != nil {
 			return err
 		}
+		periodic.ControllerLogTrim.Done()
 		s.logger.Info("advanced the metadata log start offset", "offset", start)
 	}
 	return dir.Purge(now)

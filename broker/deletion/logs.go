@@ -1,6 +1,7 @@
 package deletion
 
 import (
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -199,5 +200,6 @@ type SetAsideCopy struct {
 
 // Expired reports whether the copy may be deleted.
 func (c SetAsideCopy) Expired() bool {
-	return !c.Committed && (c.AgeMs >= SetAsideRetentionMs || c.LowOnSpace && c.AgeMs >= setAsideRetentionOnLowDiskMs || c.Newer >= MaxSetAsidePerPartition)
+	return !c.Committed && (c.AgeMs >= aging.ScaleMs(SetAsideRetentionMs) || c.LowOnSpace && c.AgeMs >= aging.ScaleMs(setAsideRetentionOnLowDiskMs) ||
+		c.Newer >= MaxSetAsidePerPartition)
 }

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -215,5 +216,6 @@ func (f *Fetcher) makeSnapshot() error {
 		if !deleted {
 			return f.snapshots.Purge(now)
 		}
+		periodic.BrokerLogTrim.Done()
 	}
 }

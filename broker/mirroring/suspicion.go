@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/core"
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -109,7 +110,7 @@ func (s *Service) reportSuspicions(ctx context.Context) {
 
 // describeRetention reads the retention of the fetched topics if it is outdated. A failure is not retried early, so it cannot prevent the fetches.
 func (f *fetcher) describeRetention(ctx context.Context, now time.Time) error {
-	if now.Sub(f.describedAt) < retentionInterval {
+	if now.Sub(f.describedAt) < aging.Scale(retentionInterval) {
 		return nil
 	}
 	f.describedAt = now

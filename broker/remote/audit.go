@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 )
 
 // auditInterval is the time between two steps of the auditor. A step checks two offsets, which normally means two segments with three requests each.
@@ -78,7 +79,8 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	layout := p.log.Layout()
 	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
 	for _, e := range copies {
-		_ = a.verify(ctx, p.Partition, []core.Segment{e.Segment}) // The reader reports a defect.
+		err := a.verify(ctx, p.Partition, []core.Segment{e.Segment}) // The reader reports a defect.
+		periodic.RemoteAudit.DoneIf(err == nil)
 		next, found = max(next, e.End), true
 	}
 	return next, found

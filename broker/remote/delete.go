@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 )
 
 // deleteBatch is the number of segments that one task deletes. The permission to delete is checked again before each batch.
@@ -64,6 +65,7 @@ func (s *Service) expire(ctx context.Context, t *tracked) error {
 	case len(segments) > 0:
 		segments = t.deletions.pending(segments)
 		err = s.deleteSegments(ctx, t.name, segments[:min(len(segments), deleteBatch)])
+		periodic.RemoteRetention.DoneIf(err == nil && len(segments) > 0)
 		t.deletions.advance(err)
 	case err == nil && e.Start <= r.layout.Start:
 		err = fmt.Errorf("%w, because the segments are not due by the controllers' metadata and clock", errPostponed)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
@@ -90,7 +91,7 @@ func (d *deletedTopics) advance(absent map[kafka.TopicID]bool) {
 	defer d.mu.Unlock()
 	now := time.Now()
 	d.topics.Advance(now.Sub(d.advancedAt).Milliseconds(), d.cfg.RestoreWindow.Milliseconds(), absent)
-	if d.advancedAt = now; now.Sub(d.savedAt) >= countdownSaveInterval {
+	if d.advancedAt = now; now.Sub(d.savedAt) >= aging.Scale(countdownSaveInterval) {
 		d.save()
 	}
 }

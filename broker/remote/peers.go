@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 )
 
@@ -40,7 +41,7 @@ func (t *tracked) queryPeers(ctx context.Context) peerStates {
 			if now.Sub(o.latest) > maxQueryGap {
 				o.first = now
 			}
-			if outages[p.Broker] = (outage{o.first, now}); now.Sub(o.first) >= maxPeerWait {
+			if outages[p.Broker] = (outage{o.first, now}); now.Sub(o.first) >= aging.Scale(maxPeerWait) {
 				continue
 			}
 		}
@@ -70,7 +71,7 @@ func (p peerStates) objection(config storage.LogConfig) error {
 		return fmt.Errorf("%w: broker %d retains more", errDefaultsDiffer, p.awaited[i].Broker)
 	}
 	if i := slices.IndexFunc(p.awaited, func(p core.Peer) bool { return !p.Responded }); i >= 0 {
-		return fmt.Errorf("%w until broker %d responds, for at most %v", errPostponed, p.awaited[i].Broker, maxPeerWait)
+		return fmt.Errorf("%w until broker %d responds, for at most %v", errPostponed, p.awaited[i].Broker, aging.Scale(maxPeerWait))
 	}
 	return fmt.Errorf("%w, because another replica has records that the leader lacks, and should become the leader", errPostponed)
 }

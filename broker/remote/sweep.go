@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 )
 
 // sweepInterval is the longest time between two searches for the segments of deleted topics.
@@ -90,6 +91,7 @@ func (s *Service) sweepPartition(ctx context.Context, l leftover, cursor *deleti
 		if err := s.deleteSegments(ctx, l.Partition, batch); err != nil {
 			return err
 		}
+		periodic.RemoteSweep.Done()
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
@@ -18,7 +19,7 @@ const repairNotice = 24 * time.Hour
 type recentRepairs map[kafka.TopicPartition]time.Time
 
 func (r recentRepairs) add(tp kafka.TopicPartition, now time.Time) {
-	maps.DeleteFunc(r, func(_ kafka.TopicPartition, at time.Time) bool { return now.Sub(at) > repairNotice })
+	maps.DeleteFunc(r, func(_ kafka.TopicPartition, at time.Time) bool { return now.Sub(at) > aging.Scale(repairNotice) })
 	r[tp] = now
 }
 
@@ -46,7 +47,7 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 		Remedy:  "find out what changed the files, and check the rest with `kvorum cluster scrub`",
 	}
 	for tp, at := range r.repaired {
-		if now.Sub(at) <= repairNotice {
+		if now.Sub(at) <= aging.Scale(repairNotice) {
 			repaired.Partitions = append(repaired.Partitions, tp.String())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -232,7 +233,7 @@ func (ps *Partitions) advance(p *Partition, m *move) int {
 		}
 		ps.logger.Warn("log directory move failed", "partition", p.name, "error", err)
 	case err != nil:
-		m.backoffMs = min(max(2*m.backoffMs, firstMoveRetryMs), lastMoveRetryMs)
+		m.backoffMs = min(max(2*m.backoffMs, firstMoveRetryMs), aging.ScaleMs(lastMoveRetryMs))
 		m.retryMs = ps.nowMs() + m.backoffMs
 		ps.logger.Error("log directory move paused after an error", "partition", p.name, "for_ms", m.backoffMs, "error", err)
 	case done:

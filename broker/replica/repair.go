@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/replica/core"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -39,7 +40,7 @@ func (b *repairBackoff) resignedRecently(nowMs int64) bool {
 	if b == nil || b.resignedMs == nil {
 		return false
 	}
-	return nowMs-*b.resignedMs < minResignationIntervalMs || b.failed() && nowMs-*b.resignedMs < lastRepairRetryMs
+	return nowMs-*b.resignedMs < aging.ScaleMs(minResignationIntervalMs) || b.failed() && nowMs-*b.resignedMs < aging.ScaleMs(lastRepairRetryMs)
 }
 
 const (
@@ -144,7 +145,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		if errors.Is(err, errRepairFull) {
 			r.ps.dropCopy(p) // free the disk space for other partitions
 		}
-		rest.backoffMs = min(max(2*rest.backoffMs, firstRepairRetryMs), lastRepairRetryMs)
+		rest.backoffMs = min(max(2*rest.backoffMs, firstRepairRetryMs), aging.ScaleMs(lastRepairRetryMs))
 		rest.untilMs = r.ps.nowMs() + rest.backoffMs
 		if why := err.Error(); why != rest.why {
 			rest.why = why

@@ -11,7 +11,9 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 )
@@ -128,7 +130,7 @@ func (g *TruncationGuard) blockedTruncations() map[*Partition]blockedTruncation 
 
 // run removes expired copies until ctx is done.
 func (g *TruncationGuard) run(ctx context.Context) {
-	timer := g.ps.clock.NewTimer(expiryInterval)
+	timer := g.ps.clock.NewTimer(aging.Scale(expiryInterval))
 	defer timer.Stop()
 	for {
 		select {
@@ -137,15 +139,19 @@ func (g *TruncationGuard) run(ctx context.Context) {
 		case <-timer.C():
 		}
 		g.ForgetRemoved()
-		if err := g.Age(expiryInterval); err != nil {
+		succeeded := true
+		if err := g.Age(aging.Scale(expiryInterval)); err != nil {
 			g.ps.logger.Warn("failed to save the ages of set-aside records", "error", err)
+			succeeded = false
 		}
 		for _, a := range g.Expired(g.ps.dirs.LowOnSpace) {
 			if err := g.Delete(a); err != nil {
 				g.ps.logger.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
+				succeeded = false
 			}
 		}
-		timer.Reset(expiryInterval)
+		periodic.SetAsideCheck.DoneIf(succeeded)
+		timer.Reset(aging.Scale(expiryInterval))
 	}
 }
 

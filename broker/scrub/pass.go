@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/scrubbing"
 )
@@ -125,6 +126,7 @@ func (s *Scrubber) finish(ctx context.Context, l *storage.Log, from kafka.Offset
 		return false, failure
 	}
 	s.state.update(keyOf(l), func(r *core.Replica) { done = r.Finish() })
+	periodic.Scrub.DoneIf(done)
 	return done, nil
 }
 

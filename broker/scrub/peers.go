@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/batcher"
 	"kvorum/broker/scrub/core"
+	"kvorum/internal/aging"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -83,7 +84,7 @@ func (p *peers) send(ctx context.Context, to kafka.BrokerID, req kmsg.Request) (
 		}
 		conn.Close()
 	}
-	p.links[to] = peerLink{err: err, retryAt: time.Now().Add(peerBackoff)}
+	p.links[to] = peerLink{err: err, retryAt: time.Now().Add(aging.Scale(peerBackoff))}
 	return nil, err
 }
 

@@ -19,6 +19,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/scrub/core"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -74,6 +75,9 @@ type Scrubber struct {
 
 // New loads the state of a scrubber.
 func New(cfg Config) *Scrubber {
+	// A test that downgrades cannot shorten the config itself, because 0.9.0 rejects it.
+	configuredMs := cfg.IntervalMs
+	cfg.IntervalMs = func() int64 { return aging.ScaleMs(configuredMs()) }
 	return &Scrubber{
 		cfg: cfg, state: loadState(cfg.FS, cfg.StateDir, cfg.Logger), throttle: throttle{rate: cfg.BytesPerSecond, turn: make(chan struct{}, 1)},
 		requested: make(chan struct{}, 1), peers: peers{dial: cfg.Dial, links: map[kafka.BrokerID]peerLink{}},
@@ -116,7 +120,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 		})
 		if wait = stagger / 4; len(queue) == 0 {
 			s.peers.close()
-			if wait = min(saveInterval, s.planPeriod()); busy {
+			if wait = min(aging.Scale(saveInterval), s.planPeriod()); busy {
 				s.state.save()
 			}
 		}
@@ -127,7 +131,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 func (s *Scrubber) planPeriod() time.Duration {
 	period := time.Hour
 	if s.failed {
-		period = retryPeriod
+		period = aging.Scale(retryPeriod)
 	}
 	if interval := time.Duration(s.cfg.IntervalMs()) * time.Millisecond; interval > 0 {
 		return min(max(interval/plansPerInterval, 5*time.Second), period)
@@ -143,7 +147,7 @@ func (s *Scrubber) interrupted(ctx context.Context) bool {
 }
 
 func (s *Scrubber) saveIfDue() {
-	if time.Since(s.savedAt) >= saveInterval {
+	if time.Since(s.savedAt) >= aging.Scale(saveInterval) {
 		s.state.save()
 		s.savedAt = time.Now()
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
@@ -50,7 +51,7 @@ func (s *SetAsideStore) Age(elapsed time.Duration) (err error) {
 		byDir[dir][a.ID] = a.ageMs
 	}
 	s.mu.Unlock()
-	if s.unsavedMs += elapsed.Milliseconds(); s.unsavedMs < setAsideAgesIntervalMs {
+	if s.unsavedMs += elapsed.Milliseconds(); s.unsavedMs < aging.ScaleMs(setAsideAgesIntervalMs) {
 		return nil
 	}
 	s.unsavedMs = 0

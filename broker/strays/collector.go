@@ -19,6 +19,7 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog/image"
 )
 
@@ -75,7 +76,9 @@ func (c *Collector) Run(ctx context.Context) {
 		if c.cfg.Image().At().Offset < 0 || time.Now().Before(due) {
 			continue
 		}
-		if err := c.pass(ctx); err != nil && ctx.Err() == nil {
+		err := c.pass(ctx)
+		periodic.StrayCheck.DoneIf(err == nil)
+		if err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Warn("cannot finish the check of stray and retained logs, will retry", "error", err)
 		}
 		due, interval = time.Now().Add(interval), min(2*interval, maxInterval)

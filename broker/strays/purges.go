@@ -9,8 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/aging"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -65,8 +67,9 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 		}
 		var purged []logdirs.PurgedTopic
 		err := c.query(ctx, b.ID, protocol.SetAsideQuery{Action: protocol.ListPurgedTopics}, &purged)
-		if c.purges.due[b.ID] = time.Now().Add(purgeQueryInterval); err != nil {
-			c.purges.due[b.ID] = time.Now().Add(purgeRetryInterval)
+		periodic.PurgeQuery.DoneIf(err == nil)
+		if c.purges.due[b.ID] = time.Now().Add(aging.Scale(purgeQueryInterval)); err != nil {
+			c.purges.due[b.ID] = time.Now().Add(aging.Scale(purgeRetryInterval))
 			c.cfg.Logger.Debug("cannot list the purged topics of another broker", "broker", b.ID, "error", err)
 		}
 		for _, p := range purged {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/clock/jump"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -18,8 +19,12 @@ import (
 //   - KVORUM_POWERLOSS is the directory of the journal that the simulated disk keeps.
 //   - KVORUM_FREEZE makes that disk stall fsyncs occasionally, for up to the given duration.
 //   - KVORUM_CLOCK is a file that holds an offset for the wall clock.
+//   - KVORUM_AGED, if it is not empty, shortens the ages and sizes that are constants (see internal/aging).
 //   - KVORUM_PLANTED is the name of a planted bug to enable.
 func init() {
+	if os.Getenv("KVORUM_AGED") != "" {
+		aging.Enable()
+	}
 	if path := os.Getenv("KVORUM_CLOCK"); path != "" {
 		if err := jump.Follow(path); err != nil {
 			log.Fatalf("KVORUM_CLOCK: %v", err)

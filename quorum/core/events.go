@@ -365,6 +365,8 @@ type Stats struct {
 	FencedHanging        int64 // brokers fenced because their process was hanging
 	FencedUnreachable    int64 // brokers fenced because neither the controller nor other brokers could reach them
 	UncleanElections     int64 // partition leader elections by this controller that may have lost data
+	TokenExpiries        int64 // periodic decisions that removed delegation tokens
+	LeaderRebalances     int64 // periodic decisions that elected preferred leaders
 	EventsHandled        int64
 	DecisionRecords      int64
 	RepliesWithoutWait   int64 // replies sent because the propagation wait timed out

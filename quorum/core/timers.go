@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/quorum/controller"
 )
@@ -11,6 +12,8 @@ type timer struct {
 	every  int64 // milliseconds
 	due    int64 // milliseconds since the Unix epoch; 0 if not scheduled yet
 	decide func(controller.Input) (controller.Decision, bool)
+	// changes counts the applied decisions that had records. It may be nil.
+	changes *int64
 }
 
 // newTimers returns the periodic decisions. If decide returns true, it has more work and must be called again immediately.
@@ -18,13 +21,13 @@ func (c *Core) newTimers() []timer {
 	timers := []timer{
 		{name: "fence expired brokers", every: c.sessionCheckMs(), decide: c.fenceExpired},
 		{name: "sync the voter set with the Raft membership", every: voterCheckMs, decide: c.followMembership},
-		{name: "expire delegation tokens", every: 3_600_000, decide: once(controller.ExpireTokens)},
+		{name: "expire delegation tokens", every: aging.ScaleMs(3_600_000), decide: once(controller.ExpireTokens), changes: &c.stats.TokenExpiries},
 	}
 	if c.cfg.MaxIdleMs > 0 {
 		timers = append(timers, timer{name: "no-op", every: c.cfg.MaxIdleMs, decide: once(controller.NoOp)})
 	}
 	if c.cfg.BalanceIntervalMs > 0 {
-		timers = append(timers, timer{name: "balance leaders", every: c.cfg.BalanceIntervalMs, decide: c.balanceLeaders})
+		timers = append(timers, timer{name: "balance leaders", every: c.cfg.BalanceIntervalMs, decide: c.balanceLeaders, changes: &c.stats.LeaderRebalances})
 	}
 	if c.cfg.UncleanIntervalMs > 0 {
 		timers = append(timers, timer{name: electionTimer, every: c.cfg.UncleanIntervalMs, decide: controller.ElectUnclean})
@@ -119,6 +122,9 @@ func (c *Core) runTimers() {
 			if err := c.apply(d); err != nil {
 				c.note(true, "%s: %v", t.name, err)
 				break
+			}
+			if t.changes != nil && len(d.Records) > 0 {
+				*t.changes++
 			}
 			if !again {
 				break

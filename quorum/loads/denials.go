@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -43,7 +44,7 @@ func (d *denials) expire(im *image.Image, now time.Time) {
 	d.image = im
 	maps.DeleteFunc(d.byBroker, func(id kafka.BrokerID, e denial) bool {
 		b := im.Broker(id)
-		return b == nil || b.Epoch != e.epoch || now.Sub(e.at) >= denialRetry
+		return b == nil || b.Epoch != e.epoch || now.Sub(e.at) >= aging.Scale(denialRetry)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/quorum/raft/internal/membership"
@@ -129,10 +130,10 @@ func (c *Config) validateQuorum() error {
 		c.Timing = DefaultTiming()
 	}
 	if c.SnapshotEntries == 0 {
-		c.SnapshotEntries = defaultSnapshotEntries
+		c.SnapshotEntries = aging.Size[uint64](defaultSnapshotEntries, 64)
 	}
 	if c.CompactionOverhead == 0 {
-		c.CompactionOverhead = defaultCompactionOverhead
+		c.CompactionOverhead = aging.Size[uint64](defaultCompactionOverhead, 32)
 	}
 	switch {
 	case c.Logger == nil:

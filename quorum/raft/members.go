@@ -10,6 +10,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftio"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/quorum/raft/internal/membership"
 )
 
@@ -194,8 +195,8 @@ func (*events) SnapshotCreated(raftio.SnapshotInfo) {}
 // SnapshotCompacted does nothing.
 func (*events) SnapshotCompacted(raftio.SnapshotInfo) {}
 
-// LogCompacted does nothing.
-func (*events) LogCompacted(raftio.EntryInfo) {}
+// LogCompacted counts the compaction.
+func (*events) LogCompacted(raftio.EntryInfo) { periodic.RaftCompaction.Done() }
 
 // LogDBCompacted does nothing.
 func (*events) LogDBCompacted(raftio.EntryInfo) {}

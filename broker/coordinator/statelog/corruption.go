@@ -3,6 +3,7 @@ package statelog
 import (
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 )
@@ -53,7 +54,7 @@ func (s *shard) onRepairResult(g gap) {
 
 // retryRepair returns once the first records of a gap have been repaired.
 func (s *shard) retryRepair(g gap) {
-	for clock.Sleep(s.ctx, repairRetryInterval) {
+	for clock.Sleep(s.ctx, aging.Scale(repairRetryInterval)) {
 		if next, err := s.log.Repair(s.ctx, g.from); err == nil && next == g.from {
 			s.reportRepair(gap{from: next, next: next})
 			return

@@ -81,6 +81,7 @@ func New(cfg Config) *Coordinator {
 	})
 	c.Runtime = statelog.New(statelog.Options{
 		Topic: Topic, New: core.New, NoopRecord: core.NoopRecord(), World: func() any { return c.world.Load() }, Do: c.do, Clock: cfg.Clock, Logger: cfg.Logger,
+		Notify: countExpiry,
 	})
 	c.metrics.Metrics = c.Runtime.Metrics()
 	return c

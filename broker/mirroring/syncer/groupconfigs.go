@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/internal/aging"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
@@ -54,7 +55,7 @@ func (r *remote) doSince(ctx context.Context, indicator, req kmsg.Request) (resp
 // them only with DESCRIBE_CONFIGS on the cluster, which a mirror does not require.
 func (p *pass) expireGroupConfigs(ctx context.Context, selects func(string) bool) error {
 	cache := &p.remote.groupConfigs
-	if p.request == nil && p.started.Sub(cache.readAt) < groupConfigsAge {
+	if p.request == nil && p.started.Sub(cache.readAt) < aging.Scale(groupConfigsAge) {
 		return nil
 	}
 	*cache = groupConfigCache{readAt: p.started}

@@ -10,6 +10,7 @@ import (
 
 	"kvorum/broker/mirroring/source"
 	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/errcode"
@@ -205,6 +206,7 @@ func (w *worker) runPass(ctx context.Context, def *definition, req *mirror.SyncR
 	err := p.run(limited)
 	if ctx.Err() == nil {
 		w.publish(p, err)
+		periodic.MirrorSync.DoneIf(err == nil && req == nil)
 	}
 	return p.ends
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/backup/format"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -74,7 +75,7 @@ func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error 
 	}
 	current := base != nil && base.Start == p.Start && base.End >= p.End
 	// The objects of an idle partition are checked as well, because a lifecycle rule of the bucket may delete them.
-	if !current || p.AtMs-b.prunedAtMs >= sweepInterval.Milliseconds() {
+	if !current || p.AtMs-b.prunedAtMs >= aging.Scale(sweepInterval).Milliseconds() {
 		complete, err := b.prune(ctx, p)
 		if err != nil {
 			return err

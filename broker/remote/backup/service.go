@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
 )
@@ -112,12 +113,12 @@ func New(cfg Config) *Service {
 // Run uploads backups until ctx is canceled.
 func (s *Service) Run(ctx context.Context) {
 	var running sync.WaitGroup
-	running.Go(func() { s.loop(ctx, &s.rounds[0], s.metadata.round) })
-	running.Go(func() { s.loop(ctx, &s.rounds[1], s.logs.round) })
+	running.Go(func() { s.loop(ctx, periodic.MetadataBackup, &s.rounds[0], s.metadata.round) })
+	running.Go(func() { s.loop(ctx, periodic.LogBackup, &s.rounds[1], s.logs.round) })
 	running.Wait()
 }
 
-func (s *Service) loop(ctx context.Context, o *outcome, round func(context.Context) error) {
+func (s *Service) loop(ctx context.Context, task periodic.Task, o *outcome, round func(context.Context) error) {
 	for delay := min(s.cfg.Interval, firstDelay); clock.Sleep(ctx, delay); {
 		if s.cfg.Image().MetadataVersion() == 0 {
 			continue // The broker has not applied any metadata yet.
@@ -131,6 +132,7 @@ func (s *Service) loop(ctx context.Context, o *outcome, round func(context.Conte
 			return
 		}
 		s.record(o, began, err)
+		task.DoneIf(err == nil)
 		if delay = s.cfg.Interval; err != nil {
 			delay = min(delay, retryDelay)
 		}

@@ -14,7 +14,9 @@ import (
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/metadatalog/image"
 )
 
@@ -158,7 +160,7 @@ func (w *metadataWriter) listBackups(ctx context.Context) (map[kafka.TopicID]*to
 // sweep deletes the backups that are no longer needed, and the remains of interrupted uploads. now is the bucket's time, so every age is measured by
 // one clock that is not the broker's.
 func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
-	if now.Sub(w.sweptAt) < sweepInterval {
+	if now.Sub(w.sweptAt) < aging.Scale(sweepInterval) {
 		return w.recheckUnknown(ctx)
 	}
 	backups, err := w.listBackups(ctx)
@@ -182,7 +184,7 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 		deletedAt, deleted := markers[format.DeletionName(id)]
 		switch topic := w.cfg.Image().Topic(id); {
 		case topic == nil && deleted:
-			if now.Sub(deletedAt) <= sweepInterval {
+			if now.Sub(deletedAt) <= aging.Scale(sweepInterval) {
 				continue
 			}
 			err = w.deleteObjects(ctx, slices.Concat(slices.Collect(maps.Values(b.partitions))...))
@@ -215,6 +217,7 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 	slices.SortFunc(unknown, kafka.TopicID.Compare)
 	w.unknownTopics(unknown)
 	w.sweptAt, w.unknown = now, unknown
+	periodic.BackupSweep.Done()
 	return nil
 }
 

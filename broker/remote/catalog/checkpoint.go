@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
 
@@ -41,7 +43,7 @@ func (c *Catalogs) path(partition kafka.PartitionID) string {
 }
 
 func (c *Catalogs) checkpointPeriodically(ctx context.Context) {
-	for clock.Sleep(ctx, checkpointInterval) {
+	for clock.Sleep(ctx, aging.Scale(checkpointInterval)) {
 		c.checkpoint(false)
 	}
 }
@@ -60,6 +62,7 @@ func (c *Catalogs) checkpoint(all bool) {
 			continue
 		}
 		s.saved = state
+		periodic.CatalogCheckpoint.DoneIf(!all)
 	}
 }
 

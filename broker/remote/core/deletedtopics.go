@@ -3,6 +3,7 @@ package core
 import (
 	"maps"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 )
 
@@ -82,9 +83,9 @@ func (d DeletedTopics) Advance(elapsedMs, windowMs int64, absent map[kafka.Topic
 func (d DeletedTopics) Verdict(id kafka.TopicID, first bool) Verdict {
 	t, ok := d[id]
 	switch {
-	case ok && t.Witnessed && (t.LeftMs <= -takeoverMs || first && t.LeftMs <= 0):
+	case ok && t.Witnessed && (t.LeftMs <= -aging.ScaleMs(takeoverMs) || first && t.LeftMs <= 0):
 		return Delete
-	case ok && !t.Witnessed && t.LeftMs <= -2*takeoverMs:
+	case ok && !t.Witnessed && t.LeftMs <= -2*aging.ScaleMs(takeoverMs):
 		return Report
 	}
 	return Keep

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"kvorum/internal/aging"
 )
 
 const (
@@ -270,7 +272,7 @@ func (c *cache) removeUnused() {
 	defer c.mu.Unlock()
 	now := c.config.Clock.Now()
 	for _, q := range []*queue{&c.metadata, &c.idle} {
-		for e := q.oldest(); e != nil && now.Sub(e.usedAt) >= unusedTime; e = q.oldest() {
+		for e := q.oldest(); e != nil && now.Sub(e.usedAt) >= aging.Scale(unusedTime); e = q.oldest() {
 			c.remove(e)
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/histogram"
 	"kvorum/internal/kafka"
@@ -166,7 +167,7 @@ func (r *Reader) Run(ctx context.Context) {
 
 // maintain periodically removes unused state and checks whether failed objects have been repaired.
 func (r *Reader) maintain(ctx context.Context) {
-	timer := r.config.Clock.NewTimer(maintenanceInterval)
+	timer := r.config.Clock.NewTimer(aging.Scale(maintenanceInterval))
 	defer timer.Stop()
 	for {
 		select {
@@ -177,7 +178,7 @@ func (r *Reader) maintain(ctx context.Context) {
 		r.cache.removeUnused()
 		r.removeUnused()
 		r.recheck(ctx)
-		timer.Reset(maintenanceInterval)
+		timer.Reset(aging.Scale(maintenanceInterval))
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/internal/aging"
 	"kvorum/internal/histogram"
 )
 
@@ -84,6 +85,6 @@ func (r *Reader) removeUnused() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.config.Clock.Now()
-	maps.DeleteFunc(r.counts, func(_ string, c *topicCounts) bool { return now.Sub(c.usedAt) > countsRetention })
+	maps.DeleteFunc(r.counts, func(_ string, c *topicCounts) bool { return now.Sub(c.usedAt) > aging.Scale(countsRetention) })
 	maps.DeleteFunc(r.uncataloged, func(_ core.Partition, since time.Time) bool { return now.Sub(since) > 2*catalogWait })
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/scrubbing"
 )
@@ -108,7 +109,7 @@ func (r *Replica) Due(nowMs, intervalMs int64) bool {
 		return true
 	case intervalMs <= 0:
 		return false
-	case r.Pass.StartedMs != 0 || r.Unknown && nowMs >= r.SinceMs+unknownDelayMs:
+	case r.Pass.StartedMs != 0 || r.Unknown && nowMs >= r.SinceMs+aging.ScaleMs(unknownDelayMs):
 		return true
 	}
 	hash := crc32.ChecksumIEEE([]byte(r.TopicID.String() + strconv.Itoa(int(r.Partition))))

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 )
 
 var checkpointSeed = maphash.MakeSeed()
@@ -19,7 +20,9 @@ func (d *Dirs) checkpointAll(name string) {
 		}
 		if err := d.writeCheckpoint(dir, name, false); err != nil {
 			d.diskError(dir, err)
+			continue
 		}
+		periodic.Checkpoint.Done()
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
 
@@ -165,7 +166,19 @@ func (d *Dirs) clean(all context.Context, s selected[storage.DirtyRange], permit
 	delete(d.cleaner.failed, l)
 	d.mu.Unlock()
 	_ = d.setCleaned(e, end)
+	compactionTask(e.partition.Topic).Done()
 	return true
+}
+
+// compactionTask counts the coordinators' topics separately, so that the compaction of other topics cannot hide their growth.
+func compactionTask(topic string) periodic.Task {
+	switch topic {
+	case kafka.OffsetsTopic:
+		return periodic.OffsetsCompaction
+	case kafka.TransactionsTopic:
+		return periodic.TransactionsCompaction
+	}
+	return periodic.Compaction
 }
 
 // dueLogs selects the logs that are due for compaction, dirtiest first.

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 )
 
 // Delete removes the logs of the given partitions and renames their directories. Run, in this or a later process, deletes the files after
@@ -213,6 +214,8 @@ func (d *Dirs) runPendingDeletes() {
 		// RemoveAll also accepts a plain file, and a path that was already deleted with its directory.
 		if err := d.o.FS.RemoveAll(x.path); err != nil {
 			d.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)
+		} else {
+			periodic.FileDeletion.Done()
 		}
 		x.parent.deletingBytes.Add(-x.bytes)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/aging"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
@@ -197,7 +198,7 @@ func (d *Dirs) recordOpenFailure(e *logEntry, err error) {
 	e.err = err
 	d.openFailed.Store(true)
 	d.MarkRepairNeeded()
-	e.backoffMs = min(max(2*e.backoffMs, firstRetryMs), lastRetryMs)
+	e.backoffMs = min(max(2*e.backoffMs, firstRetryMs), aging.ScaleMs(lastRetryMs))
 	e.retryMs = d.nowMs() + e.backoffMs
 	d.o.Logger.Error("cannot open log, will retry", "partition", e.partition.String(), "after_ms", e.backoffMs, "error", err)
 	d.probe(e.parent)

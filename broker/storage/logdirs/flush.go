@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
+	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
 
@@ -74,12 +76,19 @@ const (
 func (d *Dirs) sweep(ctx context.Context, dir *directory) {
 	dirty := d.list(func(e *logEntry) bool { return e.parent == dir && e.dirtyLog() != nil })
 	for _, e := range dirty {
-		if !d.pause(ctx, sweepSpread/time.Duration(len(dirty))) {
+		if !d.pause(ctx, aging.Scale(sweepSpread)/time.Duration(len(dirty))) {
 			return
 		}
 		// A log that lacks disk space or file descriptors for a flush goes offline for a while, which a sweep is not worth.
-		if l := e.dirtyLog(); dir.low() || l != nil && l.Err() == nil && vfs.Exhausted(l.Flush()) {
+		if dir.low() {
 			return
+		}
+		if l := e.dirtyLog(); l != nil && l.Err() == nil {
+			err := l.Flush()
+			if vfs.Exhausted(err) {
+				return
+			}
+			periodic.FlushSweep.DoneIf(err == nil)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
@@ -179,7 +180,7 @@ func (d *Dirs) addRetained(k *retainedEntry) {
 		if other.PartitionEpoch > k.PartitionEpoch {
 			k, other = other, k
 		}
-		d.scheduleDelete(other.parent, other.name, foundDelayMs)
+		d.scheduleDelete(other.parent, other.name, aging.ScaleMs(foundDelayMs))
 	}
 	d.retained[id] = k
 }
@@ -271,7 +272,7 @@ func (d *Dirs) loadDeleted(e *logEntry) error {
 		return d.strayAtStartup(e, deletion.StrayUnknown)
 	}
 	if note == nil {
-		d.scheduleDelete(e.parent, e.name, foundDelayMs)
+		d.scheduleDelete(e.parent, e.name, aging.ScaleMs(foundDelayMs))
 		return nil
 	}
 	now := d.nowMs()

@@ -5,7 +5,9 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/internal/aging"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
 
@@ -29,6 +31,7 @@ func (d *Dirs) maintainRetained() {
 			delete(d.retained, id)
 			k.detaching = true
 			d.scheduleDelete(k.parent, k.name, 0)
+			periodic.DeletedTopicExpiry.Done()
 		default:
 			all = append(all, retainedExpiry{k, k.untilMs})
 		}
@@ -54,7 +57,7 @@ func (d *Dirs) maintainRetained() {
 func (d *Dirs) isSaved(k *retainedEntry, now int64) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < retainedPersistMs
+	return k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < aging.ScaleMs(retainedPersistMs)
 }
 
 // isHeld reports whether a log is about to be restored.

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
 
@@ -93,6 +94,7 @@ func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
 func (d *Dirs) expire(s selected[storage.Expiry], permit deletion.Permit) {
 	from := s.log.LogStart()
 	paths, _ := s.log.Expire(s.selection, permit)
+	periodic.Retention.DoneIf(len(paths) > 0)
 	d.recordDeletion(s.log, from, s.selection.Policy(), permit)
 	d.segmentsDeleted(s.entry, s.log, paths)
 }
@@ -117,7 +119,8 @@ func (d *Dirs) expireProducers(ctx context.Context) {
 	for _, e := range d.listAll(nil) {
 		if l := e.log.Load(); l != nil {
 			permit, _ := permitFor(e.parent)
-			l.ExpireProducers(permit.NowMs)
+			expired := l.ExpireProducers(permit.NowMs)
+			periodic.ProducerExpiry.DoneIf(expired > 0)
 		}
 	}
 }

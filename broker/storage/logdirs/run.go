@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -18,7 +19,7 @@ func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
 		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
-		work.Go(func() { d.every(ctx, sweepPause, sweepPause, func() { d.sweep(ctx, dir) }) })
+		work.Go(func() { d.every(ctx, aging.Scale(sweepPause), aging.Scale(sweepPause), func() { d.sweep(ctx, dir) }) })
 		if dir.wal != nil {
 			work.Go(func() { d.maintainWAL(ctx, dir) })
 		}

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
 )
 
@@ -146,6 +147,7 @@ func (d *Dirs) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified k
 	if len(paths) == 0 || err != nil && l.Err() != nil {
 		return // logFailed handles an error.
 	}
+	periodic.LocalRetention.Done()
 	d.o.Logger.Info("deleted local copies of remote segments", "partition", p.String(), "local_start", int64(l.LocalStart()), "disk_full", full)
 	if !full {
 		d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
 )
 
 const (
@@ -29,10 +30,10 @@ func (d *Dirs) markUncleanable(l *storage.Log, bytes int64, err error) {
 	defer d.mu.Unlock()
 	u := d.cleaner.failed[l]
 	if u == nil {
-		u = &uncleanable{pause: minUncleanableBackoff / 2}
+		u = &uncleanable{pause: aging.Scale(minUncleanableBackoff) / 2}
 		d.cleaner.failed[l] = u
 	}
-	u.pause = min(2*u.pause, maxUncleanableBackoff)
+	u.pause = min(2*u.pause, aging.Scale(maxUncleanableBackoff))
 	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, d.o.Clock.Now().Add(u.pause)
 	if cause := err.Error(); cause != u.cause {
 		u.cause = cause

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 )
 
@@ -30,7 +31,7 @@ func (d *Dirs) NoteCorruptSegment(l *storage.Log, base kafka.Offset) {
 // Unreliable returns the paths of the log directories whose disks are unreliable. It does not block.
 func (d *Dirs) Unreliable() (paths []string) {
 	for _, dir := range d.dirs {
-		if oldest := dir.manifest.Findings()[0]; oldest.AtMs != 0 && d.nowMs()-oldest.AtMs < (UnreliableDays*24*time.Hour).Milliseconds() {
+		if oldest := dir.manifest.Findings()[0]; oldest.AtMs != 0 && d.nowMs()-oldest.AtMs < aging.Scale(UnreliableDays*24*time.Hour).Milliseconds() {
 			paths = append(paths, dir.Path)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/periodic"
 	"kvorum/internal/planted"
 )
 
@@ -121,6 +122,7 @@ func (w *WAL) Checkpoint(pause func(steps int)) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	periodic.WALCheckpoint.Done()
 	if w.drains == drains {
 		w.stats.PendingBytes -= bytes
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 
+	"kvorum/internal/aging"
 	"kvorum/internal/vfs"
 )
 
@@ -78,7 +79,8 @@ type Stats struct {
 // New returns the WAL of a log directory. The caller must close it.
 func New(o Options) *WAL {
 	w := &WAL{o: o, used: make(chan struct{}), next: 1, logs: map[string]*pendingLog{}}
-	w.files = files{fs: o.FS, logDir: o.Dir, dir: o.FS.PathJoin(o.Dir, DirName), random: o.Random, fileBytes: cmp.Or(o.FileBytes, defaultFileBytes)}
+	fileBytes := cmp.Or(o.FileBytes, aging.Size[int64](defaultFileBytes, 32<<10))
+	w.files = files{fs: o.FS, logDir: o.Dir, dir: o.FS.PathJoin(o.Dir, DirName), random: o.Random, fileBytes: fileBytes}
 	w.changed.L = &w.mu
 	w.queue, w.idle = make([]byte, frameHeaderSize), make([]byte, frameHeaderSize)
 	return w

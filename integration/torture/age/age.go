@@ -1,4 +1,9 @@
-// Package age makes a cluster grow old within minutes.
+// Package age makes a cluster grow old within minutes, and checks that its background tasks complete.
+//
+// Properties scales the configs, and Environment scales the constants of a binary with the planted build tag (see internal/aging). Timeouts and failure
+// detection keep their real lengths. Tasks follows the counters of internal/periodic through the metrics of the nodes.
+//
+// The tests fail for a new time- or size-based config, timer or long duration until it is scaled, or listed with a reason in testdata.
 package age
 
 import (
@@ -7,17 +12,17 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/periodic"
+	"kvorum/internal/aging"
 )
 
 // Day and Week are the lengths of a day and a week in an aged cluster.
 const (
-	Day  = periodic.CompressedDay
-	Week = periodic.CompressedWeek
+	Day  = aging.CompressedDay
+	Week = aging.CompressedWeek
 )
 
 // Scaled returns the length of d in an aged cluster. It is monotone and never exceeds 90 seconds.
-func Scaled(d time.Duration) time.Duration { return periodic.Compress(d) }
+func Scaled(d time.Duration) time.Duration { return aging.Compress(d) }
 
 // Features lists the optional features that a cluster uses. Hooks means that the binary has the planted build tag.
 type Features struct{ Tiered, Flushed, Balancer, Mirror, Hooks bool }
@@ -51,8 +56,8 @@ func Properties(f Features) map[string]string {
 
 		"log.cleaner.dedupe.buffer.size": "2097152",
 
-		"metadata.log.max.record.bytes.between.snapshots": "16384",
-		"metadata.max.retention.bytes":                    "131072",
+		"metadata.log.max.record.bytes.between.snapshots": "4096",
+		"metadata.max.retention.bytes":                    "65536",
 
 		"offsets.topic.num.partitions":                           internalPartitions,
 		"offsets.topic.segment.bytes":                            minSegmentBytes,

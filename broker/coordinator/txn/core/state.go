@@ -24,6 +24,9 @@ type state struct {
 // New returns the state of an empty partition.
 func New() logcore.State { return new(state) }
 
+// CountIDs returns the number of transactional IDs in a state that New has created.
+func CountIDs(s logcore.State) int { return s.(*state).entries.Len() }
+
 // Clone implements logcore.State.
 func (s *state) Clone() logcore.State {
 	return &state{s.end, *s.entries.Copy(), *s.held.Copy(), s.lost}

@@ -1,4 +1,4 @@
-package periodic
+package aging
 
 import "time"
 

@@ -1,0 +1,5 @@
+//go:build !planted
+
+package aging
+
+const enabled = false
