@@ -26,14 +26,17 @@ type Cluster struct {
 	ID     string
 	// Dir is the operator's workstation. It holds the authorities, admin.properties and the node directories.
 	Dir string
+	// Recovery is held during a disaster recovery. A step whose changes to the metadata must not overlap with one holds it for reading.
+	Recovery sync.RWMutex
 	// MetadataReverted is true from a recovery that may lose recent metadata changes until the next audit has ended.
 	MetadataReverted atomic.Bool
 
 	credentials credentials
 
-	mu       sync.Mutex
-	nodes    []*Node
-	problems []*Problem
+	mu        sync.Mutex
+	nodes     []*Node
+	problems  []*Problem
+	suspended bool // see SuspendProblems
 	// At most one node has a wrong clock.
 	wrongClock     *Node
 	clockCorrected time.Time
@@ -62,6 +65,16 @@ func rolesOf(l plan.Layout) []Roles {
 
 // StartCluster builds a cluster with the README's commands and starts its nodes. It does not wait until they are ready.
 func (s *Site) StartCluster(ctx context.Context, name string, layout plan.Layout) *Cluster {
+	c, nodes := s.FormatCluster(ctx, name, layout)
+	for _, n := range nodes {
+		n.Enable()
+	}
+	c.CreateProfile(ctx)
+	return c
+}
+
+// FormatCluster builds a cluster, and returns the nodes for the caller to enable.
+func (s *Site) FormatCluster(ctx context.Context, name string, layout plan.Layout) (*Cluster, []*Node) {
 	c := &Cluster{Site: s, Name: name, Layout: layout, Dir: filepath.Join(s.Dir, name)}
 	s.Must(os.Mkdir(c.Dir, 0o755))
 	if layout.Tiered && s.Bucket == nil {
@@ -89,10 +102,13 @@ func (s *Site) StartCluster(ctx context.Context, name string, layout plan.Layout
 			}
 			s.Must(n.Run(ctx, "storage format --cluster-id=%s -c server.properties --ignore-formatted %s", c.ID, flags).Err())
 		}
-		n.Enable()
 	}
-	s.Must(c.Run(ctx, "profile create %s -b %s --command-config admin.properties", name, strings.Join(c.Bootstrap(), ",")).Err())
-	return c
+	return c, nodes
+}
+
+// CreateProfile makes commands connect to the current brokers.
+func (c *Cluster) CreateProfile(ctx context.Context) {
+	c.Site.Must(c.Run(ctx, "profile create %s -b %s --command-config admin.properties", c.Name, strings.Join(c.Bootstrap(), ",")).Err())
 }
 
 // Nodes returns the nodes that are enabled and not retired, whether or not they are running.

@@ -116,7 +116,7 @@ func (n *Node) judgeExit(status error, output string) bool {
 	case trace != "":
 		events.Fail(Crashed, "%v: %s", n, trace)
 	case v.signaled:
-	case n.Damaged.Load():
+	case n.Damaged.Load() || n.Leaving.Load():
 		v.refusal = lastLine
 		events.Note(n.String(), "exits: %s", lastLine)
 	default:

@@ -18,6 +18,10 @@ import (
 // Converge returns nil if a cluster is healthy and all of its nodes take part. It first does what the manual leaves to an operator, which is little:
 // any other finding must end by itself.
 func Converge(ctx context.Context, c *site.Cluster) error {
+	if !c.Recovery.TryRLock() { // Stray logs must remain until their topics are adopted.
+		return fmt.Errorf("%s is being recovered", c.Name)
+	}
+	defer c.Recovery.RUnlock()
 	h := c.Health(ctx)
 	for _, n := range c.Nodes() {
 		attendNode(ctx, n, h)

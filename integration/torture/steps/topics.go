@@ -87,6 +87,10 @@ func disposable(t *workload.Topic) bool { return t.Disposable }
 // onTopic runs an action on an eligible topic that no other step is changing.
 func onTopic(eligible func(*workload.Topic) bool, action func(step, context.Context, *workload.Topic) error) func(step, context.Context) error {
 	return func(s step, ctx context.Context) error {
+		if !s.Main.Recovery.TryRLock() {
+			return errSkipped
+		}
+		defer s.Main.Recovery.RUnlock()
 		topics := s.Topics.Where(eligible)
 		if len(topics) == 0 {
 			return errSkipped

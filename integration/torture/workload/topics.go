@@ -49,7 +49,8 @@ type Spec struct {
 // Deletes reports whether the cleanup policy includes delete.
 func (s Spec) Deletes() bool { return !s.Compacted || s.Retention != model.Forever }
 
-func (s Spec) configs() map[string]*string {
+// Configs returns the configs with which the topic is created.
+func (s Spec) Configs() map[string]*string {
 	number := func(n int64) *string { return new(fmt.Sprint(n)) }
 	configs := map[string]*string{
 		"segment.ms": number(segmentAge.Milliseconds()), "retention.ms": number(s.Retention.Ms), "retention.bytes": number(s.Retention.Bytes),
@@ -106,7 +107,7 @@ func (ts *Topics) NewRand() *rand.Rand {
 func (ts *Topics) Create(ctx context.Context, spec Spec) (*Topic, error) {
 	client := ts.Cluster.NewClient(kgo.RequestRetries(0)) // A second copy of the request could create the topic again after its deletion.
 	defer client.Close()
-	created, err := kadm.NewClient(client).CreateTopic(ctx, int32(spec.Partitions), -1, spec.configs(), spec.Name)
+	created, err := kadm.NewClient(client).CreateTopic(ctx, int32(spec.Partitions), -1, spec.Configs(), spec.Name)
 	if err != nil {
 		return nil, fmt.Errorf("create topic %s: %w", spec.Name, err)
 	}
