@@ -68,7 +68,7 @@ type Disk struct {
 // NewNode provides a machine and issues its certificates. The caller then writes server.properties, calls Install, formats the node, and calls Enable.
 func (c *Cluster) NewNode(ctx context.Context, id int32, roles Roles) *Node {
 	s := c.Site
-	n := &Node{Cluster: c, ID: id, Roles: roles, Dir: filepath.Join(c.Dir, fmt.Sprint("node-", id)), service: service{binary: s.Binary}}
+	n := &Node{Cluster: c, ID: id, Roles: roles, Dir: filepath.Join(c.Dir, fmt.Sprint("node-", id)), service: service{binary: s.Binary, disable: func() {}}}
 	s.mu.Lock()
 	n.machine, s.unused = s.unused[0], s.unused[1:]
 	s.mu.Unlock()
