@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/integration/torture/mirrored"
 	"kvorum/integration/torture/oracle"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
@@ -51,6 +52,9 @@ func (j job) perform(t *testing.T) {
 	r.leftovers.Cluster = main
 	s.Must(site.RetryFor(ctx, time.Minute, r.converge))
 	s.Must(r.system.CreateTopics(ctx))
+	if j.Plan.Layout.Mirror {
+		r.system.Mirror = mirrored.Start(ctx, main, j.Plan.Seed)
+	}
 
 	resources := &oracle.Resources{Site: s, Table: create(t, j.Dir, "resources.tsv")}
 	r.workloads = append(r.newWorkloads(ctx), resources)
@@ -69,6 +73,9 @@ func (r *run) newWorkloads(context.Context) []workload.Workload {
 	}
 	for _, c := range r.system.Clusters() {
 		all = append(all, &oracle.HealthWatch{Cluster: c})
+	}
+	if r.system.Mirror != nil {
+		all = append(all, r.system.Mirror)
 	}
 	return all
 }
@@ -130,6 +137,9 @@ func (r *run) play(ctx context.Context, round plan.Round) error {
 
 func (r *run) converge(ctx context.Context) error {
 	var failures []error
+	if r.system.Mirror != nil {
+		failures = append(failures, r.system.Mirror.Converge(ctx))
+	}
 	for _, c := range r.system.Clusters() {
 		if err := steps.Converge(ctx, c); err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", c.Name, err))

@@ -60,6 +60,8 @@ type write struct {
 	offset      Offset
 	producer    *Producer
 	transaction *Transaction // nil outside a transaction
+	// maybeUnmirrored is true from a failover that may have left the record behind until it is read again.
+	maybeUnmirrored bool
 }
 
 type content struct {

@@ -22,6 +22,8 @@ type Partition struct {
 	end Offset
 	// The records below deletable may be deleted, and those below deleted must be.
 	deletable, deleted Offset
+	// gapEnd follows the last record that a mirror was allowed to skip.
+	gapEnd Offset
 }
 
 // String returns the name, as topic-partition.
@@ -32,7 +34,7 @@ func (p *Partition) Sending(r Record, by *Producer, in *Transaction) ID {
 	p.model.mu.Lock()
 	defer p.model.mu.Unlock()
 	p.model.lastID++
-	w := &write{contentOf(r), p.model.lastID, unknownOffset, by, in}
+	w := &write{contentOf(r), p.model.lastID, unknownOffset, by, in, false}
 	p.byID[w.id], p.byKey[w.key] = w, append(p.byKey[w.key], w)
 	p.unplacedBytes += w.size
 	return w.id
@@ -117,7 +119,7 @@ func (p *Partition) expired(w *write) bool {
 
 // compactable reports whether compaction may have removed a record.
 func (p *Partition) compactable(w *write, now time.Time) bool {
-	return p.topic.tombstones > 0 && (p.superseded(w) || w.tombstone && now.Sub(w.sent()) >= p.topic.tombstones)
+	return p.topic.tombstones > 0 && (w.maybeUnmirrored || p.superseded(w) || w.tombstone && now.Sub(w.sent()) >= p.topic.tombstones)
 }
 
 // superseded reports whether the log may have a later, committed record with the same key.

@@ -21,6 +21,7 @@ func (p *Partition) stored(reader string, r Record) *write {
 		return nil
 	}
 	p.place(reader, w, r.Offset)
+	w.maybeUnmirrored = false
 	return w
 }
 
@@ -113,9 +114,9 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 		}
 		present[r.Offset], byKey[w.key], byProducer[w.producer] = true, w, w
 	}
-	for at := s.Start; at < s.End; at++ {
+	for at := max(s.Start, p.gapEnd); at < s.End; at++ {
 		w := p.byOffset[at]
-		if w == nil || present[at] {
+		if w == nil || present[at] || w.maybeUnmirrored {
 			continue
 		}
 		if !p.compactable(w, now) {

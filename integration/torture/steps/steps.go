@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/integration/torture/mirrored"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -27,6 +28,8 @@ type System struct {
 	*site.Site
 	Main   *site.Cluster
 	Topics *workload.Topics
+	// Mirror is nil unless the layout has one.
+	Mirror *mirrored.Pair
 	// Previous is the binary of an earlier release, or empty.
 	Previous string
 
@@ -61,6 +64,7 @@ var kinds = slices.Concat(
 	corruptions,
 	topicActions,
 	clusterActions,
+	mirrorActions,
 )
 
 // Kinds describes all steps to the generator.

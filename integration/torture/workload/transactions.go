@@ -31,6 +31,8 @@ const (
 // Transactions commits, aborts and abandons transactions across the topics. The audit of the topics checks that each one is atomic and ends.
 type Transactions struct {
 	Topics *Topics
+	// Prefix separates the transactional IDs of several workloads in one cluster.
+	Prefix string
 
 	lastID, commits atomic.Int64
 }
@@ -46,7 +48,7 @@ func (w *Transactions) producers() func(context.Context) {
 	id := ""
 	return Sessions(w.Topics.NewRand(), func(ctx context.Context, r *rand.Rand) {
 		if id == "" || r.IntN(3) == 0 {
-			id = fmt.Sprint("writer-", w.lastID.Add(1))
+			id = fmt.Sprint(w.Prefix, "writer-", w.lastID.Add(1))
 		}
 		client := w.Topics.Cluster.NewClient(append(producerOptions(r), kgo.TransactionalID(id), kgo.TransactionTimeout(transactionTimeout))...)
 		defer client.Close()
