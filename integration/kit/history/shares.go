@@ -101,6 +101,24 @@ func (h *Shares) Check(ends map[int32]int64, letters []DeadLetter) []string {
 	return out
 }
 
+// Finished reports whether a member has tried to accept or reject a record.
+func (h *Shares) Finished(at Position) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.all[at], func(d Delivery) bool { return d.Ack == Accept || d.Ack == Reject })
+}
+
+// CheckRedeliveries is the part of Check that is valid while the group is still consuming.
+func (h *Shares) CheckRedeliveries() (out []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, deliveries := range h.all {
+		out = append(out, h.checkRedeliveries(deliveries)...)
+	}
+	slices.Sort(out)
+	return out
+}
+
 // checkOutcome checks that a record's final state agrees with its acknowledgements.
 func (h *Shares) checkOutcome(at Position, letter DeadLetter, deadLettered bool) (out []string) {
 	done := deadLettered

@@ -62,3 +62,13 @@ func TestCheckShares(t *testing.T) {
 		}
 	}
 }
+
+func TestSharesInProgress(t *testing.T) {
+	h := NewShares(3)
+	for i, ack := range []AckType{Release, Reject, Accept} {
+		h.Delivered(Delivery{Count: i + 1, Ack: ack, Polled: time.Unix(int64(i), 0), Confirmed: time.Unix(int64(i), 1)})
+		if finished, violations := h.Finished(Position{}), h.CheckRedeliveries(); finished != (ack != Release) || (violations != nil) != (ack == Accept) {
+			t.Errorf("after %s: finished is %t, and the violations are %q", ack, finished, violations)
+		}
+	}
+}
