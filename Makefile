@@ -1,6 +1,6 @@
 # Shortcuts for developers. Every change must pass .ci/run.
 
-.PHONY: check test-short test test-processes test-peers lint microbench fuzz ci soak package test-package pictures demo-migration demo-mirror
+.PHONY: check test-short test test-processes test-peers lint microbench fuzz ci soak torture package test-package pictures demo-migration demo-mirror
 .PHONY: bench bench-replication bench-latency bench-failover bench-node bench-memory bench-groups bench-requests bench-tiered bench-controllers bench-scale
 .PHONY: bench-catalog bench-readers bench-provision bench-migration bench-console bench-balancer bench-telemetry bench-commits bench-failover-machines bench-failover-clients
 .PHONY: bench-datapath bench-datapath-details bench-mirror
@@ -161,6 +161,15 @@ ci:
 # Runs the ten batches that a release needs. For one batch, or for some of its parts, call .ci/soak.
 soak:
 	for batch in $$(seq 10); do .ci/soak --batch $$batch || exit; done
+
+# Tests a whole cluster under random faults (docs/internals/torture.md). Needs Linux, root and MinIO.
+# make torture [TIME=20m] [SEED=N] [BINARY=FILE [PREVIOUS=FILE]] [STEPS=NAME,...] [PLAN=FILE] [SHRINK=1]
+TIME = 20m
+SEED = $(shell date +%s)
+torture:
+	KVORUM_PEERS=required KVORUM_SEED=$(SEED) KVORUM_TORTURE_TIME=$(TIME) KVORUM_TORTURE_STEPS=$(STEPS) KVORUM_TORTURE_SHRINK=$(SHRINK) \
+	KVORUM_TORTURE_BINARY=$(abspath $(BINARY)) KVORUM_TORTURE_PREVIOUS=$(abspath $(PREVIOUS)) KVORUM_TORTURE_PLAN=$(abspath $(PLAN)) \
+	go test -count 1 -timeout 0 -v -run '^TestTorture$$' ./integration/torture
 
 # Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
 demo-migration:

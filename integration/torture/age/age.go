@@ -85,9 +85,9 @@ func Properties(f Features) map[string]string {
 		p["kvorum.remote.backup.interval.ms"] = millis(Scaled(time.Hour)) // The scaled default would keep the object store busy.
 		p["log.local.retention.ms"] = millis(Scaled(time.Hour))
 		p["rlmm.config.remote.log.metadata.topic.num.partitions"] = internalPartitions
-		p["rsm.config.chunk.size"] = "8192"
+		p["rsm.config.chunk.size"] = "65536"
 		p["rsm.config.fetch.chunk.cache.prefetch.max.size"] = "65536"
-		p["kvorum.remote.storage.cache.bytes"] = "1048576"
+		p["kvorum.remote.storage.cache.bytes"] = "4194304"
 	}
 	return p
 }

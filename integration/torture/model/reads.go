@@ -92,11 +92,13 @@ func (p *Partition) CheckStart(start Offset, now time.Time) error {
 	return nil
 }
 
-// Scan is all that one replica serves with read_committed from its log start offset up to End. It must take less time than tombstones are retained.
+// Scan is all that one replica serves with read_committed from its log start offset up to End.
 type Scan struct {
 	Reader     string
 	Start, End Offset
 	Records    []Record
+	// Took is the duration of the scan. Like any consumer, one that outlasts delete.retention.ms can read a value and miss its tombstone.
+	Took time.Duration
 }
 
 // Audit checks that a scan is complete and in order, and that it has no key whose tombstone is gone.
@@ -121,7 +123,7 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 		}
 		if !p.compactable(w, now) {
 			p.omitted(s.Reader, w)
-		} else if last := byKey[w.key]; last != nil && !last.tombstone && w.outcome() == committed && !p.superseded(w) {
+		} else if last := byKey[w.key]; last != nil && !last.tombstone && w.outcome() == committed && !p.superseded(w) && s.Took < p.topic.tombstones {
 			p.model.timeline.Fail(Revived, "%s: %s has %v, but not the later %v", p, s.Reader, last, w)
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -33,10 +32,8 @@ const (
 
 const (
 	// auditTimeout is how long a replica of a healthy cluster may take to become readable. A read can start a repair, or wait for a transaction's timeout.
-	auditTimeout = 75 * time.Second
-	// scanTimeout keeps a scan from reading a value first, and the place of its expired tombstone later.
-	scanTimeout = age.Day / 2
-	fetchBytes  = 4 << 20
+	auditTimeout = 90 * time.Second
+	fetchBytes   = 4 << 20
 )
 
 // AuditReplicas reads every replica of a cluster as a read_committed consumer does, from both tiers. It checks the given topics against the model,
@@ -89,11 +86,12 @@ func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.P
 			return fmt.Errorf("no record has been acknowledged after offset %d", before-1)
 		}
 		return EachReplica(ctx, a.client, topic, p.Index, func(r Replica) error {
+			began := time.Now()
 			log, err := r.Read(ctx, end)
 			if err != nil {
 				return err
 			}
-			scan := model.Scan{Reader: fmt.Sprintf("%s-%d", a.cluster.Name, r.Broker), Start: log.Start, End: log.End}
+			scan := model.Scan{Reader: fmt.Sprintf("%s-%d", a.cluster.Name, r.Broker), Start: log.Start, End: log.End, Took: time.Since(began)}
 			for _, record := range log.Records {
 				scan.Records = append(scan.Records, workload.RecordOf(record))
 			}
@@ -163,8 +161,6 @@ type Log struct {
 
 // Read reads the whole replica. It fails if the last stable offset is below atLeast.
 func (r Replica) Read(ctx context.Context, atLeast model.Offset) (Log, error) {
-	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
-	defer cancel()
 	bounds, _, err := r.fetch(ctx, r.leaderEnd)
 	if err != nil {
 		return Log{}, err

@@ -45,6 +45,7 @@ type Resources struct {
 
 	mu     sync.Mutex
 	trends map[string]*trend
+	tasks  age.Tasks
 }
 
 // Run scrapes the metrics until the context ends.
@@ -66,7 +67,7 @@ func (r *Resources) scrapeAll(ctx context.Context) {
 		}
 		r.add("metric series of "+process, float64(len(series)), seriesSlack)
 		r.mu.Lock()
-
+		r.tasks.Observe(series)
 		r.mu.Unlock()
 	}
 }
@@ -143,5 +144,8 @@ func (r *Resources) Conclude(features age.Features) {
 		if err := r.trends[resource].levelsOff(); err != nil {
 			events.Fail(Grows, "%s: %v", resource, err)
 		}
+	}
+	if tasks := r.tasks.Incomplete(features, events.Elapsed()); len(tasks) > 0 {
+		events.Fail(TaskNotDone, "these tasks have never completed: %s", strings.Join(tasks, ", "))
 	}
 }
