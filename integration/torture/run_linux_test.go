@@ -67,9 +67,13 @@ func (j job) perform(t *testing.T) {
 	}
 }
 
-func (r *run) newWorkloads(context.Context) []workload.Workload {
+func (r *run) newWorkloads(ctx context.Context) []workload.Workload {
+	topics := r.system.Topics
+	events, history := topics.Named("events"), topics.Named("history")
 	all := []workload.Workload{
-		&workload.Transactions{Topics: r.system.Topics},
+		&workload.Transactions{Topics: topics}, &workload.Copier{Topics: topics, Topic: history},
+		workload.NewGroup(topics, events, workload.Classic), workload.NewGroup(topics, history, workload.Consumer), workload.NewShares(ctx, topics, history),
+		workload.NewAbandoned(topics, events), workload.NewTokens(topics), workload.NewQuotas(topics),
 	}
 	for _, c := range r.system.Clusters() {
 		all = append(all, &oracle.HealthWatch{Cluster: c})
@@ -182,6 +186,7 @@ func (r *run) audit(ctx context.Context) {
 	}
 	for _, n := range sys.Nodes() {
 		n.Damaged.Store(false)
+		n.Cluster.MetadataReverted.Store(false)
 	}
 	sys.Timeline.Note("audit", "ends")
 }
