@@ -14,7 +14,6 @@ import (
 
 	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
-	"kvorum/internal/clock"
 )
 
 const copierName = "copier"
@@ -48,8 +47,8 @@ func (w *Copier) session(ctx context.Context, r *rand.Rand) {
 	if _, _, err := s.client.ProducerID(ctx); err != nil { // This ends the previous session's transaction, whose pending offset blocks the group.
 		return
 	}
-	for clock.Sleep(ctx, pollInterval) {
-		input := slices.DeleteFunc(session.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return r.Partition != 0 })
+	for records := range polls(ctx, s.client) {
+		input := slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Partition != 0 })
 		if len(input) > 0 && !w.transact(ctx, session, s, input) {
 			return
 		}

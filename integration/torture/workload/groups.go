@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,6 +49,19 @@ func (p Protocol) options(group string, t *Topic) []kgo.Opt {
 		options = append(options, kgo.ServerSideBalancer())
 	}
 	return options
+}
+
+// polls yields the fetched records until the context ends. It pauses to save CPU time, unless the consumer lags: a fetch returns only one small segment.
+func polls(ctx context.Context, client *kgo.Client) iter.Seq[[]*kgo.Record] {
+	return func(yield func([]*kgo.Record) bool) {
+		for ctx.Err() == nil {
+			records := client.PollFetches(ctx).Records()
+			lags := slices.ContainsFunc(records, func(r *kgo.Record) bool { return time.Since(r.Timestamp) > segmentAge })
+			if !yield(records) || !lags && !clock.Sleep(ctx, pollInterval) {
+				return
+			}
+		}
+	}
 }
 
 // Named returns a topic that is not disposable.
@@ -95,8 +110,8 @@ func (w *Group) Run(ctx context.Context) {
 func (w *Group) member(ctx context.Context, r *rand.Rand) {
 	client := w.Topic.Cluster.NewClient(append(w.Protocol.options(w.name(), w.Topic), kgo.BlockRebalanceOnPoll())...)
 	defer client.CloseAllowingRebalance()
-	for clock.Sleep(ctx, pollInterval) {
-		last, sent := w.received(client.PollFetches(ctx)), time.Now()
+	for records := range polls(ctx, client) {
+		last, sent := w.received(records), time.Now()
 		if len(last) > 0 && client.CommitRecords(ctx, last...) == nil {
 			w.committed(last, sent, r)
 		}
@@ -105,11 +120,11 @@ func (w *Group) member(ctx context.Context, r *rand.Rand) {
 }
 
 // received checks the records, and returns the ones to commit.
-func (w *Group) received(fetches kgo.Fetches) (last []*kgo.Record) {
+func (w *Group) received(records []*kgo.Record) (last []*kgo.Record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	latest, partitions := map[int32]*kgo.Record{}, w.Topic.Model.Partitions()
-	for r := range fetches.RecordsAll() {
+	for _, r := range records {
 		p, state, record := partitions[r.Partition], &w.partitions[r.Partition], RecordOf(r)
 		if p.Consumed(w.name(), record); state.next < record.Offset && !w.Topic.Cluster.Damaged() {
 			p.Skipped(w.name(), state.next, record.Offset, time.Now())

@@ -20,7 +20,6 @@ import (
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
-	"kvorum/internal/clock"
 )
 
 // Redelivered is the check that a share group does not deliver a finished record again, and counts the deliveries.
@@ -74,9 +73,9 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 		kgo.ShareAckCallback(results.add))
 	defer client.Close()
 	name, partitions := "the member that started at "+timeline.Clock(time.Now()), w.topic.Model.Partitions()
-	for clock.Sleep(ctx, pollInterval) {
+	for records := range polls(ctx, client) {
 		var deliveries []history.Delivery
-		records, polled := client.PollFetches(ctx).Records(), time.Now()
+		polled := time.Now()
 		results.take()
 		for _, r := range records {
 			partitions[r.Partition].Consumed(shareGroup, RecordOf(r))
