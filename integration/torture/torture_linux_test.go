@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -117,11 +119,18 @@ func (j job) run(t *testing.T) (result, string) {
 	writeJSON(t, jobFile, j)
 	writeJSON(t, filepath.Join(j.Dir, planFile), j.Plan)
 	t.Logf("follow the run in %s", filepath.Join(j.Dir, "timeline.txt"))
-	err := process.Start(t, process.Spec{
+	interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	child := process.Start(t, process.Spec{
 		Name: "the harness", Path: site.Isolation[0], Args: append(site.Isolation[1:], os.Args[0], "-test.run=^TestTorture$", "-test.v"),
-		Env: []string{jobVariable + "=" + jobFile, "KVORUM_PEERS=required"}, Log: filepath.Join(j.Dir, "harness.log"),
-	}).Err()
-	if err != nil {
+		Env: []string{jobVariable + "=" + jobFile, "KVORUM_PEERS=required", "TMPDIR=" + t.TempDir()}, Log: filepath.Join(j.Dir, "harness.log"),
+	})
+	select {
+	case <-child.Done():
+	case <-interrupted.Done():
+		t.Fatal("the run was interrupted") // The cleanup kills the processes and removes the disk images.
+	}
+	if err := child.Err(); err != nil {
 		t.Errorf("%v; see %s", err, filepath.Join(j.Dir, "harness.log"))
 	}
 	return readJSON[result](t, filepath.Join(j.Dir, resultFile)), j.Dir

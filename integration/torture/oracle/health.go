@@ -22,7 +22,7 @@ const (
 	BadAdvice      timeline.Check = "recommended-command"
 )
 
-const healthInterval = 5 * time.Second
+const healthInterval = 7 * time.Second
 
 // HealthWatch checks that health reports each known problem, and collects the commands that it recommends.
 type HealthWatch struct {

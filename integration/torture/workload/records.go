@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	sendInterval = 200 * time.Millisecond
-	pollInterval = 500 * time.Millisecond
+	sendInterval = 300 * time.Millisecond
+	pollInterval = time.Second
 	// DeliveryTimeout ends a producer that retries for too long. It must be shorter than the scaled producer.id.expiration.ms, after which a retry
 	// can be a duplicate.
 	DeliveryTimeout = age.Day / 2
@@ -140,10 +140,15 @@ func (k *keyWindow) next(r *rand.Rand, partition int32, mayMove bool) (key strin
 	return fmt.Sprint("k", first+r.IntN(windowKeys)), r.IntN(20) == 0
 }
 
-// consume reads the topic from its start, and checks what the leaders serve during faults.
-func (t *Topic) consume(ctx context.Context, _ *rand.Rand) {
+// consume reads the topic from its start or its end, and checks what the leaders serve during faults.
+func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
 	const reader = "a consumer"
-	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	start, fromStart := kgo.NewOffset().AtEnd(), random.IntN(4) == 0
+	if fromStart {
+		start = start.AtStart()
+	}
+	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	next := map[int32]model.Offset{}
 	for clock.Sleep(ctx, pollInterval) {
@@ -153,7 +158,7 @@ func (t *Topic) consume(ctx context.Context, _ *rand.Rand) {
 			p, record := partitions[r.Partition], RecordOf(r)
 			p.Consumed(reader, record)
 			// The guarantee lets consumers skip the prefix that a damaged leader lacks.
-			if from := next[r.Partition]; from < record.Offset && !t.Cluster.Damaged() {
+			if from, started := next[r.Partition]; (started || fromStart) && from < record.Offset && !t.Cluster.Damaged() {
 				p.Skipped(reader, from, record.Offset, time.Now())
 			}
 			next[r.Partition] = record.Offset + 1

@@ -30,7 +30,7 @@ type Workload interface {
 
 const (
 	// segmentAge is the segment.ms of all topics. It is a fraction of every retention, so that deletion and compaction proceed in many steps.
-	segmentAge = 5 * time.Second
+	segmentAge = 8 * time.Second
 	// LocalRetention is the local.retention.ms of tiered topics.
 	LocalRetention = 20 * time.Second
 )
