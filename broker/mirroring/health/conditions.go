@@ -160,6 +160,6 @@ var suspect = condition{
 var suspectAtFailover = condition{
 	kind: problem.MirrorSuspect, warning: true, summary: "topic TOPIC of mirror MIRROR may have had other keys than its source at the failover",
 	impact: "deleted keys may be alive or values may be missing",
-	remedy: "run `kvorum mirror verify MIRROR --topics TOPIC` when the source is available, and produce the missing values or tombstones. The warning ends " +
-		"when the mirror is deleted or replaced",
+	remedy: "run `kvorum mirror verify MIRROR --topics TOPIC --source-config FILE` when the source is available, and produce the missing values or " +
+		"tombstones. The warning ends when the mirror is deleted or replaced",
 }

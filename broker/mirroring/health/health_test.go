@@ -47,6 +47,12 @@ func TestProblems(t *testing.T) {
 			m.Ended, m.Coordinator, t.Phase, t.SinceMs, t.Stops = true, coordinator, mirror.Sealing, nowMs-ageMs, map[kafka.PartitionID]mirror.StopPoint{0: {}}
 		}
 	}
+	suspectIn := func(phase mirror.Phase) change {
+		return func(_ *mirror.MirrorStatus, t *mirror.TopicStatus) {
+			t.Phase, t.Suspects = phase, map[kafka.PartitionID]mirror.Suspicion{2: {EndOffset: 9}}
+		}
+	}
+	const verify = "`kvorum mirror verify dr --topics orders --source-config FILE`" // The command cannot use the mirror's credentials.
 	for _, test := range []struct {
 		name   string
 		change change
@@ -56,6 +62,8 @@ func TestProblems(t *testing.T) {
 		{"lag alone", func(*mirror.MirrorStatus, *mirror.TopicStatus) {}, "", ""},
 		{"diverged", partition(mirror.StateDiverged, 0), "failure mirror-diverged [orders-2]", "`kvorum mirror resume dr --topics orders --truncate`"},
 		{"gap", partition(mirror.StateGap, 2*graceMs), "failure mirror-gap [orders-2]", "`kvorum mirror resume dr --topics orders --accept-gap`"},
+		{"suspect", suspectIn(mirror.Mirroring), "warning mirror-suspect [orders-2]", verify},
+		{"suspect at a failover", suspectIn(mirror.Promoted), "warning mirror-suspect [orders-2]", verify},
 		{"recreated", partition(mirror.StateSourceRecreated, 0), "failure mirror-source-recreated [orders-2]", "`kvorum topic delete orders`"},
 		{"invalid batch", partition(mirror.StateInvalidBatch, 0), "failure mirror-invalid-batch [orders-2]", "`kvorum mirror resume dr --topics orders`"},
 		{"brief outage", partition(mirror.StateRetrying, graceMs), "", ""},
