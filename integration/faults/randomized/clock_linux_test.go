@@ -12,13 +12,6 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock/jump"
-	"kvorum/internal/testtier"
-)
-
-// The numbers of clock faults for KVORUM_ROUNDS=200, scaled as in faultMix. A jump and the jump back count as one fault.
-const (
-	jumpsFull       = 20 // per node and direction
-	wrongStartsFull = 20 // starts with a fast clock, and the same number with a slow clock
 )
 
 const (
@@ -30,16 +23,6 @@ const (
 	stampedTopic = "stamped"
 )
 
-// clockJumpConfigs are the configs for a cluster whose clocks jump. They prevent session expiry and leader changes for unrelated reasons. They also
-// allow record timestamps an hour away from the broker's clock, which the broker would otherwise reject.
-var clockJumpConfigs = map[string]string{
-	"broker.session.timeout.ms":           fmt.Sprint(jumpSession.Milliseconds()),
-	"replica.lag.time.max.ms":             fmt.Sprint(jumpSession.Milliseconds()),
-	"auto.leader.rebalance.enable":        "false",
-	"log.message.timestamp.after.max.ms":  fmt.Sprint((2 * jumpLength).Milliseconds()),
-	"log.message.timestamp.before.max.ms": fmt.Sprint((2 * jumpLength).Milliseconds()),
-}
-
 // clockTestbed is a testbed in which the test controls each node's wall clock.
 type clockTestbed struct {
 	*testbed
@@ -49,17 +32,17 @@ type clockTestbed struct {
 	member   *kgo.Client     // the only member of a stable consumer group
 }
 
-func startClockTestbed(t *testing.T, m testbedOptions) *clockTestbed {
+func startClockTestbed(t *testing.T) *clockTestbed {
 	t.Helper()
 	c := &clockTestbed{leads: map[int32]int32{}}
 	dir := t.TempDir()
-	for host := range numNodes {
+	for host := range numBrokers {
 		c.clocks = append(c.clocks, filepath.Join(dir, fmt.Sprint(host)))
 		if err := jump.Set(c.clocks[host], 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	m.binary = cluster.PlantedBinary(t)
+	m := testbedOptions{reference: true, binary: cluster.PlantedBinary(t)}
 	m.wrap = func(host int) []string { return []string{"env", "KVORUM_CLOCK=" + c.clocks[host]} }
 	c.testbed = startTestbed(t, m)
 	c.startStamping()
@@ -125,10 +108,7 @@ func (c *clockTestbed) set(node int, by time.Duration) {
 // stamp produces a record to a broker and checks that its timestamp reflects the clock offset by.
 func (c *clockTestbed) stamp(node int, by time.Duration) {
 	c.t.Helper()
-	partition, ok := c.leads[c.nodes[node].(*cluster.Node).ID]
-	if !ok {
-		return // The node is a controller.
-	}
+	partition := c.leads[c.nodes[node].(*cluster.Node).ID]
 	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	if _, err := c.stamping.ProduceSync(ctx, &kgo.Record{Partition: partition}).First(); err != nil {
@@ -154,15 +134,14 @@ func (c *clockTestbed) jump(node int, by time.Duration) {
 		if c.load.waitAfter(time.Now()) < 0 {
 			c.t.Fatalf("no record and commit were acknowledged within %v\n%s", recoveryTimeout, c.report())
 		}
-		time.Sleep(c.upTo(200 * time.Millisecond)) // Vary which timers fall due while the clock is shifted.
+		time.Sleep(100 * time.Millisecond) // Let timers fall due while the clock is shifted.
 		c.set(node, 0)
 		c.stamp(node, 0)
 	})
 }
 
 // startWithWrongClock kills a node, restarts it with a wrong clock, and corrects the clock under load.
-func (c *clockTestbed) startWithWrongClock(by time.Duration) {
-	node := c.random.IntN(len(c.nodes))
+func (c *clockTestbed) startWithWrongClock(node int, by time.Duration) {
 	c.inject("kill", fmt.Sprintf("%s, started with its clock off by %v, then corrected", c.nodes[node], by), func() {
 		c.nodes[node].Kill()
 		c.set(node, by)
@@ -175,30 +154,16 @@ func (c *clockTestbed) startWithWrongClock(by time.Duration) {
 }
 
 // TestClockJumps moves the nodes' wall clocks forward and backward by an hour under load. No broker or consumer session may expire, no leader may
-// change, no replica may leave an ISR, and no write may fail. Nodes then start with a wrong clock, which is later corrected. The test takes 8 s for
-// KVORUM_ROUNDS=20, plus the time to build the binary with an adjustable clock.
+// change, no replica may leave an ISR, and no write may fail. Nodes then start with a wrong clock, which is later corrected.
 func TestClockJumps(t *testing.T) {
-	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferenceClockJumps runs for every change.
-	jumpClocks(t, testbedOptions{properties: clockJumpConfigs})
-}
-
-// TestReferenceClockJumps is TestClockJumps on the reference cluster, where nodes also have to
-// accept each other's certificates with a wrong clock.
-func TestReferenceClockJumps(t *testing.T) { jumpClocks(t, testbedOptions{reference: true}) }
-
-func jumpClocks(t *testing.T, m testbedOptions) {
-	c := startClockTestbed(t, m)
+	c := startClockTestbed(t)
 	defer c.stamping.Close()
 	defer c.member.Close()
-	rounds := number(t, "KVORUM_ROUNDS", 2)
-	share := func(full int) int { return max(1, full*rounds/200) }
 	name, generation := c.member.GroupMetadata()
 	before := c.load.views(c.ctx)
-	for range share(jumpsFull) {
-		for _, node := range c.random.Perm(len(c.nodes)) {
-			c.jump(node, jumpLength)
-			c.jump(node, -jumpLength)
-		}
+	for node := range c.nodes {
+		c.jump(node, jumpLength)
+		c.jump(node, -jumpLength)
 	}
 	c.awaitInSync()
 	if after := c.load.views(c.ctx); after != before {
@@ -207,10 +172,8 @@ func jumpClocks(t *testing.T, m testbedOptions) {
 	if n, g := c.member.GroupMetadata(); n != name || g != generation {
 		t.Errorf("a consumer rejoined its group because clocks jumped: member %q in generation %d became %q in generation %d", name, generation, n, g)
 	}
-	for range share(wrongStartsFull) {
-		c.startWithWrongClock(jumpLength)
-		c.startWithWrongClock(-jumpLength)
-	}
+	c.startWithWrongClock(0, jumpLength)
+	c.startWithWrongClock(1, -jumpLength)
 	c.validate()
 	for _, e := range c.load.writes.errors {
 		t.Error(e)

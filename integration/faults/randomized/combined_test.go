@@ -25,13 +25,6 @@ type combined struct {
 	nodes []*cluster.Node
 }
 
-// startCombined starts an unsecured cluster with additional broker configs.
-func startCombined(ctx context.Context, t *testing.T, properties map[string]string) combined {
-	t.Helper()
-	d := cluster.StartCombined(ctx, t, groupNodes, properties)
-	return combined{clientConfig{bootstrap: d.Bootstrap()}, d.Nodes}
-}
-
 // startCombinedReference starts the reference cluster. Clients authenticate as its admin user.
 func startCombinedReference(ctx context.Context, t *testing.T) combined {
 	t.Helper()

@@ -20,9 +20,11 @@ const (
 )
 
 // counters are two clients that commit increasing offsets, one of them in transactions. They do not join their groups, because a rebalance would take
-// longer than a round of TestReferencePowerLossOfAll. The transactions follow the protocol of the copiers, with orders that exist only as offsets.
+// longer than a round of TestReferencePowerLossOfAll. The transactions copy orders that exist only as offsets.
 type counters struct {
-	*copiers
+	*testbed
+	history  *history.Transactions
+	admin    *kadm.Client
 	ordersID [16]byte
 	// While a client runs, it owns its fields.
 	transactions                     int
@@ -33,7 +35,7 @@ type counters struct {
 func newCounters(s *testbed) *counters {
 	client := s.client()
 	s.t.Cleanup(client.Close)
-	c := &counters{copiers: &copiers{testbed: s, history: history.NewTransactions(), admin: kadm.NewClient(client)}}
+	c := &counters{testbed: s, history: history.NewTransactions(), admin: kadm.NewClient(client)}
 	c.await("the orders topic is listed", func(ctx context.Context) error {
 		topics, err := c.admin.ListTopics(ctx, ordersTopic)
 		c.ordersID = topics[ordersTopic].ID
@@ -167,5 +169,5 @@ func (c *counters) check() {
 		return err
 	})
 	c.awaitNoOpenTransaction()
-	c.checkUpTo(map[int32]int64{0: c.ordered}, map[int32]int64{0: offset})
+	c.checkCopies(offset)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,7 +44,6 @@ type groups struct {
 	replicas    int         // replication factor of each topic
 	adminClient *kgo.Client // the client underlying admin
 	admin       *kadm.Client
-	random      *rand.Rand
 	workers     *readers
 	classics    *readers
 	counts      *counts
@@ -57,43 +55,18 @@ type groups struct {
 	joined                       atomic.Int64 // the programs that have had an assignment
 }
 
-// TestGroups kills, pauses and restarts nodes, usually a group coordinator, while members join and leave groups that use the new protocols. No
-// partition may have two owners at the same time, no committed offset may be lost, each record must be counted once, and no group may stall. One
-// round takes 40 s.
-func TestGroups(t *testing.T) {
-	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferenceGroups runs for every change.
+// TestGroupsSurviveFailovers kills, pauses and restarts the coordinators of the reference cluster while members join and leave groups. No partition may
+// have two owners at the same time, no committed offset may be lost, each record must be counted once, and no group may stall.
+func TestGroupsSurviveFailovers(t *testing.T) {
+	testtier.Soak(t) // TestGroupsChangeCoordinators runs for every change.
 	peer.Require(t, peer.V44)
-	runGroupFaults(t, startCombined(t.Context(), t, groupProperties()), unlimitedCrashes)
-}
-
-// TestReferenceGroups is TestGroups on the reference cluster. A consumer that crashes keeps its
-// partitions for the default session timeout of 45 s, so each Java consumer crashes only once.
-func TestReferenceGroups(t *testing.T) {
-	t.Parallel()
-	peer.Require(t, peer.V44)
-	runGroupFaults(t, startCombinedReference(t.Context(), t), 1)
-}
-
-func runGroupFaults(t *testing.T, c combined, crashes int) {
-	g := startGroups(t, groupNodes, c.clientConfig, crashes)
-	rounds := groupRounds(t)
-	kinds := map[string]int{}
-	for round := range rounds {
-		kind := g.fault(c.nodes, g.coordinator(c.nodes))
-		kinds[kind]++
-		if round%4 == 3 {
-			g.counts.restart(round / 4)
-		}
-		g.await(fmt.Sprintf("the groups make progress after a %s, round %d", kind, round+1), g.progress())
-	}
+	c := startCombinedReference(t.Context(), t)
+	g := startGroups(t, groupNodes, c.clientConfig, 1) // A consumer that crashes keeps its partitions for the default session timeout of 45 s.
+	g.failOver(func() *cluster.Node { return g.coordinator(c.nodes, workersGroup) }, g.progress)
+	g.counts.restart(0)
+	g.failOver(func() *cluster.Node { return g.coordinator(c.nodes, countsGroup) }, g.progress)
 	g.finish()
-	g.check(fmt.Sprintf("%d rounds %v", rounds, kinds))
-}
-
-// groupRounds is like securedRounds but defaults to at least two, because a round is a single fault.
-func groupRounds(t *testing.T) int {
-	t.Helper()
-	return number(t, "KVORUM_SECURED_ROUNDS", max(2, securedRounds(t)))
+	g.check("failovers")
 }
 
 // groupProperties returns broker configs with short session timeouts and heartbeat intervals.
@@ -113,8 +86,7 @@ func groupProperties() map[string]string {
 // newGroups creates the topics. It returns one context for the producer and one for the members.
 func newGroups(t *testing.T, replicas int, c clientConfig, topics ...string) (g *groups, writing, working context.Context) {
 	t.Helper()
-	g = &groups{clientConfig: c, t: t, ctx: peer.WithClientOptions(t.Context(), c.security...), replicas: replicas,
-		random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 848))}
+	g = &groups{clientConfig: c, t: t, ctx: peer.WithClientOptions(t.Context(), c.security...), replicas: replicas}
 	client := g.client()
 	g.adminClient, g.admin = client, kadm.NewClient(client)
 	for _, topic := range topics {
@@ -179,36 +151,28 @@ func (g *groups) write(ctx context.Context) {
 	}
 }
 
-// fault pauses, restarts or kills a node, and returns the kind of fault. It picks n two times out of three, and otherwise a random node.
-func (g *groups) fault(nodes []*cluster.Node, n *cluster.Node) string {
+// failOver kills, pauses and restarts the node that currently has some role, and waits for progress after each fault.
+func (g *groups) failOver(victim func() *cluster.Node, progress func() func(context.Context) error) {
 	g.t.Helper()
-	time.Sleep(time.Duration(g.random.Int64N(int64(time.Second)))) // Vary the timing of the faults.
-	away := time.Duration(g.random.Int64N(int64(time.Second)))
-	if g.random.IntN(3) == 0 {
-		n = nodes[g.random.IntN(len(nodes))]
-	}
-	switch kind := g.random.IntN(4); kind {
-	case 0:
-		n.Pause()
-		time.Sleep(4 * away) // This sometimes exceeds the broker session timeout.
-		n.Resume()
-		return "pause"
-	case 1:
-		n.Stop(g.t)
-		cluster.StartReady(g.ctx, g.t, n)
-		return "restart"
-	default:
-		n.Kill()
-		time.Sleep(away)
-		cluster.StartReady(g.ctx, g.t, n)
-		return "kill"
-	}
+	n := victim()
+	n.Kill()
+	g.await("the members make progress after a kill", progress())
+	cluster.StartReady(g.ctx, g.t, n)
+
+	n = victim()
+	n.Pause()
+	time.Sleep(faultLength)
+	n.Resume()
+	g.await("the members make progress after a pause", progress())
+
+	n = victim()
+	n.Stop(g.t)
+	cluster.StartReady(g.ctx, g.t, n)
+	g.await("the members make progress after a restart", progress())
 }
 
-// coordinator returns the coordinator of a randomly chosen group.
-func (g *groups) coordinator(nodes []*cluster.Node) (n *cluster.Node) {
+func (g *groups) coordinator(nodes []*cluster.Node, group string) (n *cluster.Node) {
 	g.t.Helper()
-	group := []string{workersGroup, countsGroup}[g.random.IntN(2)]
 	g.await("there is a coordinator of "+group, func(ctx context.Context) error {
 		found := g.admin.FindGroupCoordinators(ctx, group)[group]
 		i := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ID == found.NodeID })

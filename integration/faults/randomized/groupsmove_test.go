@@ -90,7 +90,7 @@ func TestGroupsChangeCoordinators(t *testing.T) {
 }
 
 // TestSharesChangeCoordinators moves an active share group from Apache Kafka to kvorum and back, together with its share state and half of the
-// partitions that it consumes. The checks are the same as in TestShares. It takes 40 s.
+// partitions that it consumes. The checks are the same as in TestSharesSurviveFailovers. It takes 40 s.
 func TestSharesChangeCoordinators(t *testing.T) {
 	p := startPair(t, shareProperties())
 	s := startShares(t, 1, p.clientConfig(), deliveries)

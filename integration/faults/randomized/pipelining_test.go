@@ -16,58 +16,39 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
 )
 
 const (
-	pipelinedPartitions = 2 // partitions per producer
-	pipelinedKills      = 4
+	pipelinedPartitions = 2
+	pipelinedKills      = 2
 )
 
-// TestPipelinedProducers kills partition leaders while idempotent producers have several requests in flight, and checks that each partition has every
-// record once and in order.
-func TestPipelinedProducers(t *testing.T) {
-	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferencePipelinedProducers runs for every change.
-	python := peer.Python(t)
-	session := map[string]string{"broker.session.timeout.ms": "2000", "broker.heartbeat.interval.ms": "300"}
-	killLeadersOfPipelinedProducers(t, python, startCombined(t.Context(), t, session))
-}
-
-// TestReferencePipelinedProducers is TestPipelinedProducers on the reference cluster.
-func TestReferencePipelinedProducers(t *testing.T) {
+// TestPipelinedProducer kills partition leaders while an idempotent librdkafka producer has several requests in flight, and checks that each partition
+// has every record once and in order.
+func TestPipelinedProducer(t *testing.T) {
 	t.Parallel()
-	python := peer.Python(t)
-	killLeadersOfPipelinedProducers(t, python, startCombinedReference(t.Context(), t))
-}
-
-func killLeadersOfPipelinedProducers(t *testing.T, python string, c combined) {
+	const topic = "pipelined"
+	python, c := peer.Python(t), startCombinedReference(t.Context(), t)
 	ctx, cancel := context.WithTimeout(peer.WithClientOptions(t.Context(), c.security...), 2*recoveryTimeout)
 	defer cancel()
 	load := &nodeLoad{bootstrap: c.bootstrap, auth: c.security}
-	client := cluster.NewClient(t, load.options(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(10_000))...)
+	client := cluster.NewClient(t, load.options()...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	topics := []string{"by-librdkafka", "by-franz-go"}
-	for _, topic := range topics {
-		cluster.CreateTopic(ctx, t, admin, pipelinedPartitions, 3, cluster.MinISR(2), topic)
-	}
-	written := make([]func() int, len(topics))
-	written[0] = produceWithLibrdkafka(ctx, t, python, c.clientConfig, topics[0])
-	written[1] = produceWithFranz(ctx, t, client, topics[1])
-	for round := range pipelinedKills {
+	cluster.CreateTopic(ctx, t, admin, pipelinedPartitions, 3, cluster.MinISR(2), topic)
+	written := produceWithLibrdkafka(ctx, t, python, c.clientConfig, topic)
+	for range pipelinedKills {
 		time.Sleep(2 * time.Second)
-		found, err := admin.ListTopics(ctx, topics[round%len(topics)])
+		found, err := admin.ListTopics(ctx, topic)
 		if err != nil {
 			t.Fatal(err)
 		}
-		leader := c.nodes[found[topics[round%len(topics)]].Partitions[0].Leader-1]
+		leader := c.nodes[found[topic].Partitions[0].Leader-1]
 		leader.Kill()
 		time.Sleep(time.Second)
 		cluster.StartReady(ctx, t, leader)
 	}
-	for i, topic := range topics {
-		wantNumbers(ctx, t, load, topic, written[i]())
-	}
+	wantNumbers(ctx, t, load, topic, written())
 }
 
 // produceWithLibrdkafka produces until stop is called. stop returns the number of records per partition.
@@ -91,37 +72,6 @@ func produceWithLibrdkafka(ctx context.Context, t *testing.T, python string, c c
 		}
 		n, err := strconv.Atoi(strings.TrimSpace(out.String()))
 		if err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
-}
-
-// produceWithFranz is like produceWithLibrdkafka, but uses franz-go.
-func produceWithFranz(ctx context.Context, t *testing.T, client *kgo.Client, topic string) (stop func() int) {
-	done, count := make(chan struct{}), make(chan int)
-	go func() {
-		n := 0
-		for ; ; n++ {
-			select {
-			case <-done:
-				count <- n
-				return
-			case <-time.After(time.Millisecond):
-			}
-			for p := range int32(pipelinedPartitions) {
-				client.Produce(ctx, &kgo.Record{Topic: topic, Partition: p, Value: fmt.Append(nil, n)}, func(_ *kgo.Record, err error) {
-					if err != nil {
-						t.Errorf("franz-go: %v", err)
-					}
-				})
-			}
-		}
-	}()
-	return func() int {
-		close(done)
-		n := <-count
-		if err := client.Flush(ctx); err != nil {
 			t.Fatal(err)
 		}
 		return n

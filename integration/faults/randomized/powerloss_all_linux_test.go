@@ -23,7 +23,6 @@ type outages struct {
 	*powerTestbed
 	wide     *wideTopic
 	counters *counters
-	losses   int
 }
 
 // TestReferencePowerLossOfAll cuts the power of the whole reference cluster in each of KVORUM_ROUNDS rounds. The brokers keep their defaults, and the
@@ -62,7 +61,7 @@ func TestReferencePowerLossOfAll(t *testing.T) {
 	dirs := cluster.DataDirs(o.nodes...)
 	cluster.SameBytes(o.ctx, t, dirs, wideTopicName, widePartitions)
 	cluster.SameBytes(o.ctx, t, dirs, copiesTopic, partitions)
-	o.reportLosses(o.losses)
+	o.reportLosses()
 	truncations, replays := o.countLogged("follower truncated its log"), o.countLogged("replayed the write-ahead log")
 	if replays == 0 || truncations == 0 && rounds >= 20 {
 		t.Error("the rounds have not caused both replays and truncations")
@@ -123,18 +122,6 @@ func (s *testbed) background(what string, client func(ctx context.Context, serve
 		s.t.Fatalf("timed out after %v waiting for an acknowledgement from %s; the brokers report:\n%s", recoveryTimeout, what, s.load.views(s.ctx))
 	}
 	return stop
-}
-
-func (o *outages) powerOffAll() {
-	o.powerOff(o.random.Perm(len(o.nodes)), len(o.nodes))
-	o.losses++
-}
-
-// startAll starts the nodes in random order and does not wait for them.
-func (o *outages) startAll() {
-	for _, n := range o.random.Perm(len(o.nodes)) {
-		o.nodes[n].Start(o.t)
-	}
 }
 
 // forceTruncation lets a node append records that do not reach its followers, and kills it. When it returns as a follower, it truncates those records.

@@ -1,7 +1,6 @@
 package randomized
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -9,10 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/internal/vfs/powerloss"
 )
 
@@ -43,7 +40,7 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 		}
 		changed += lost.Files
 		node.StartReady(t.Context(), t)
-		exists := topicsAt(t, node.Bootstrap)
+		exists := topicsAt(t.Context(), t, node.Bootstrap)
 		for i := range created {
 			if name := fmt.Sprintf("topic-%d", i); !exists[name] {
 				t.Errorf("%s was acknowledged but is missing after a power loss", name)
@@ -53,25 +50,4 @@ func TestPowerLossOfTheOnlyNode(t *testing.T) {
 	if changed == 0 {
 		t.Error("no file lost any data: the node is not using the power loss file system")
 	}
-}
-
-// topicsAt lists a node's topics with a direct Metadata request, which bypasses the client's metadata cache.
-func topicsAt(t *testing.T, address string) map[string]bool {
-	t.Helper()
-	exists := map[string]bool{}
-	err := peer.Request(t.Context(), address, func(ctx context.Context, b *kgo.Broker) error {
-		req := kmsg.NewPtrMetadataRequest()
-		resp, err := req.RequestWith(ctx, b)
-		if err != nil {
-			return err
-		}
-		for _, topic := range resp.Topics {
-			exists[*topic.Topic] = topic.ErrorCode == 0
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return exists
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -42,32 +41,16 @@ type shares struct {
 	begun   atomic.Bool // set when a Java member has started
 }
 
-// TestShares kills, pauses and restarts nodes while members join and leave a share group. The node is usually the leader of a consumed partition, of
-// the share state or of the group. Each record must be accepted or dead-lettered, and must not be delivered again afterwards. One round takes 30 s.
-func TestShares(t *testing.T) {
-	testtier.Soak(t, "KVORUM_ROUNDS", "KVORUM_SECURED_ROUNDS") // TestReferenceShares runs for every change.
+// TestSharesSurviveFailovers kills, pauses and restarts the coordinator of a share group, which also leads some of its partitions and their state,
+// while members join and leave. Each record must be accepted or dead-lettered, and must not be delivered again afterwards.
+func TestSharesSurviveFailovers(t *testing.T) {
+	testtier.Soak(t) // TestSharesChangeCoordinators runs for every change.
 	peer.Require(t, peer.V44)
-	runShareFaults(t, startCombined(t.Context(), t, shareProperties()), deliveries)
-}
-
-// TestReferenceShares is TestShares on the reference cluster.
-func TestReferenceShares(t *testing.T) {
-	t.Parallel()
-	peer.Require(t, peer.V44)
-	runShareFaults(t, startCombinedReference(t.Context(), t), defaultDeliveries)
-}
-
-func runShareFaults(t *testing.T, c combined, deliveryLimit int) {
-	s := startShares(t, groupNodes, c.clientConfig, deliveryLimit)
-	rounds := groupRounds(t)
-	kinds := map[string]int{}
-	for round := range rounds {
-		kind := s.fault(c.nodes, s.leader(c.nodes))
-		kinds[kind]++
-		s.await(fmt.Sprintf("the share group makes progress after a %s, round %d", kind, round+1), s.progress())
-	}
+	c := startCombinedReference(t.Context(), t)
+	s := startShares(t, groupNodes, c.clientConfig, defaultDeliveries)
+	s.failOver(func() *cluster.Node { return s.coordinator(c.nodes, sharersGroup) }, s.progress)
 	s.finish()
-	s.check(fmt.Sprintf("%d rounds %v", rounds, kinds))
+	s.check("failovers")
 }
 
 func shareProperties() map[string]string {
@@ -190,24 +173,6 @@ func (s *shares) parseMemberOutput(line string) {
 		d.Confirmed = time.UnixMicro(numbers[6])
 	}
 	s.history.Delivered(d)
-}
-
-// leader returns the leader of a random partition of jobsTopic, __consumer_offsets or __share_group_state.
-func (s *shares) leader(nodes []*cluster.Node) (n *cluster.Node) {
-	s.t.Helper()
-	topic := []string{jobsTopic, "__consumer_offsets", "__share_group_state"}[s.random.IntN(3)]
-	partition := int32(s.random.IntN(coordinatorParts))
-	s.await("there is a leader of "+topic, func(ctx context.Context) error {
-		topics, err := s.admin.ListTopics(ctx, topic)
-		leader := topics[topic].Partitions[partition].Leader
-		i := slices.IndexFunc(nodes, func(n *cluster.Node) bool { return n.ID == leader })
-		if err != nil || i < 0 {
-			return errors.Join(err, fmt.Errorf("the leader is node %d", leader))
-		}
-		n = nodes[i]
-		return nil
-	})
-	return n
 }
 
 // progress returns a condition that holds once the group has finished every record that existed when the condition was first checked.

@@ -34,6 +34,7 @@ type testbed struct {
 	network   *network.Network
 	secured   *cluster.Secured // nil for an unsecured cluster
 	shell     *cluster.Shell   // nil except in the reference cluster
+	quorum    *cluster.Quorum  // nil in the reference cluster
 	nodes     []cluster.Server
 	addresses []string // listener address of each node
 	load      *nodeLoad
@@ -53,12 +54,6 @@ type testbedOptions struct {
 	idle       bool                    // Start no clients and create no topic.
 }
 
-// startDefaultTestbed starts three controllers, three brokers and the clients.
-func startDefaultTestbed(t *testing.T) *testbed {
-	t.Helper()
-	return startTestbed(t, testbedOptions{})
-}
-
 // startTestbed starts the nodes and the clients, and waits until the clients are served.
 func startTestbed(t *testing.T, m testbedOptions) *testbed {
 	t.Helper()
@@ -66,7 +61,7 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 	if m.reference {
 		hosts, start = numBrokers, (*testbed).startReference
 	}
-	s := newTestbed(t)
+	s := &testbed{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
 	places := s.createHosts(hosts, m.wrap)
 	if m.binary == "" {
 		m.binary = cluster.Binary(t)
@@ -78,10 +73,6 @@ func startTestbed(t *testing.T, m testbedOptions) *testbed {
 		s.startLoad()
 	}
 	return s
-}
-
-func newTestbed(t *testing.T) *testbed {
-	return &testbed{t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(uint64(number(t, "KVORUM_SEED", 1)), 4))}
 }
 
 // createHosts creates the network, and returns a place for each node. wrap may be nil.
@@ -120,11 +111,7 @@ func (s *testbed) firstBroker() int { return len(s.nodes) - numBrokers }
 
 func (s *testbed) startReference(m testbedOptions, places []cluster.Place) {
 	s.t.Helper()
-	s.startDeployment(cluster.FormatReference(s.ctx, s.t, m.binary, places))
-}
-
-func (s *testbed) startDeployment(d *cluster.Deployment) {
-	s.t.Helper()
+	d := cluster.FormatReference(s.ctx, s.t, m.binary, places)
 	d.Start(s.ctx)
 	s.ctx, s.addresses, s.shell = d.Context(s.ctx), d.Bootstrap(), d.Shell
 	for _, n := range d.Nodes {
@@ -154,6 +141,7 @@ func (s *testbed) startProcesses(m testbedOptions, places []cluster.Place) {
 func (s *testbed) startNodes(options cluster.Options, apache []*peer.Kit) {
 	s.t.Helper()
 	q := cluster.StartKvorum(s.ctx, s.t, options)
+	s.quorum = q
 	for i, c := range q.Controllers {
 		s.nodes, s.addresses = append(s.nodes, c.(cluster.Server)), append(s.addresses, q.Addresses[i])
 	}
@@ -276,19 +264,8 @@ func (s *testbed) inject(kind, what string, do func()) {
 func (s *testbed) report() string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "seed %d\n%9s  %-8s %9s %9s %9s  %s\n", number(s.t, "KVORUM_SEED", 1), "at", "fault", "lasted", "gap", "recovery", "target")
-	byKind := map[string][]faultRecord{}
 	for _, c := range s.timeline {
 		fmt.Fprintf(&out, "%9s  %-8s %9s %9s %9s  %s\n", ms(c.at), c.kind, ms(c.lasted), ms(c.gap), ms(c.recovery), c.what)
-		byKind[c.kind] = append(byKind[c.kind], c)
-	}
-	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		all := byKind[kind]
-		middle := func(by func(c faultRecord) time.Duration) string {
-			slices.SortFunc(all, func(a, b faultRecord) int { return cmp.Compare(by(a), by(b)) })
-			return fmt.Sprintf("%s, worst %s", ms(by(all[len(all)/2])), ms(by(all[len(all)-1])))
-		}
-		fmt.Fprintf(&out, "%d × %s: no acknowledgement for %s; recovered %s after the fault\n", len(all), kind,
-			middle(func(c faultRecord) time.Duration { return c.gap }), middle(func(c faultRecord) time.Duration { return c.recovery }))
 	}
 	_, _, records := s.load.history.Counts()
 	polled, committed := s.load.group.Counts()

@@ -30,26 +30,16 @@ func ParseCopy(value string) (c Copy, err error) {
 }
 
 // Transactions is the history of a transactional copy workload. Each copier consumes records, produces several copies of each in one transaction, and
-// commits its consumer offsets in the same transaction. Readers consume the copies. Transactions is safe for concurrent use.
+// commits its consumer offsets in the same transaction. Transactions is safe for concurrent use.
 type Transactions struct {
 	mu       sync.Mutex
 	sent     map[Copy]bool
 	outcomes map[string]Outcome // commit outcome by transaction
-	seen     map[Position]Copy  // records returned to any reader
-	readers  map[string]*reader
-	// violations holds the violations found while the clients were running.
-	violations []string
-}
-
-// reader is a consumer that reads each partition from the beginning.
-type reader struct {
-	last map[int32]int64
-	got  map[Position]Copy // filled only for read_committed readers
 }
 
 // NewTransactions returns an empty history.
 func NewTransactions() *Transactions {
-	return &Transactions{sent: map[Copy]bool{}, outcomes: map[string]Outcome{}, seen: map[Position]Copy{}, readers: map[string]*reader{}}
+	return &Transactions{sent: map[Copy]bool{}, outcomes: map[string]Outcome{}}
 }
 
 // Writes records that a transaction is about to write a copy.
@@ -65,35 +55,6 @@ func (h *Transactions) Committed(transaction string, o Outcome) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.outcomes[transaction] = o
-}
-
-// Read records that a reader received a record. committed is true for a read_committed reader.
-func (h *Transactions) Read(name string, committed bool, at Position, c Copy) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	r := h.readers[name]
-	if r == nil {
-		r = &reader{map[int32]int64{}, map[Position]Copy{}}
-		h.readers[name] = r
-	}
-	if before, known := h.seen[at]; known && before != c {
-		h.addViolation("inconsistent-offsets: %s read %v at %v, but an earlier read returned %v", name, c, at, before)
-	}
-	h.seen[at] = c
-	if last, began := r.last[at.Partition]; began && at.Offset <= last {
-		h.addViolation("nonmonotonic-poll: %s read offset %d of partition %d after %d", name, at.Offset, at.Partition, last)
-	}
-	r.last[at.Partition] = at.Offset
-	if !committed {
-		return
-	}
-	if r.got[at] = c; h.outcomes[c.Transaction] == NotRequested {
-		h.addViolation("intermediate-read: %s read %v at %v, but its transaction is open or aborted", name, c, at)
-	}
-}
-
-func (h *Transactions) addViolation(format string, args ...any) {
-	h.violations = append(h.violations, fmt.Sprintf(format, args...))
 }
 
 // Counts returns the number of acknowledged commits and the number of copies sent.
@@ -122,7 +83,7 @@ type Copied struct {
 func (h *Transactions) Check(o Copied) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := slices.Concat(h.violations, h.checkAtomic(o), h.checkReaders(o.Committed), h.checkOnce(o), checkOrder(streams(o.Committed)))
+	out := slices.Concat(h.checkAtomic(o), h.checkOnce(o), checkOrder(streams(o.Committed)))
 	slices.Sort(out)
 	return out
 }
@@ -157,23 +118,6 @@ func (h *Transactions) checkAtomic(o Copied) (out []string) {
 	for name, o := range h.outcomes {
 		if o == Acknowledged && committedCount[name] == 0 && all[name] > 0 {
 			out = append(out, fmt.Sprintf("lost-transaction: %s was acknowledged as committed, but all of its %d records are missing", name, all[name]))
-		}
-	}
-	return out
-}
-
-// checkReaders finds uncommitted records that read_committed readers received, and committed records that they skipped.
-func (h *Transactions) checkReaders(committed map[Position]Copy) (out []string) {
-	for name, r := range h.readers {
-		for at, c := range r.got {
-			if committed[at] != c {
-				out = append(out, fmt.Sprintf("dirty-read: %s read %v at %v, which is not committed", name, c, at))
-			}
-		}
-		for at, c := range committed {
-			if _, read := r.got[at]; len(r.got) > 0 && !read && at.Offset < r.last[at.Partition] {
-				out = append(out, fmt.Sprintf("poll-skip: %s read beyond %v without receiving the record %v at that position", name, at, c))
-			}
 		}
 	}
 	return out

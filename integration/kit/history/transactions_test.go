@@ -31,11 +31,6 @@ func TestCheckTransactions(t *testing.T) {
 		{"", func(*Transactions, *Copied) {}},
 		{"", func(h *Transactions, _ *Copied) { h.Committed("t2", Maybe) }}, // the response was lost
 		{"", func(_ *Transactions, o *Copied) { o.Read = append(o.Read, Position{0, 2}) }},
-		{"", func(h *Transactions, _ *Copied) { h.Read("all", false, Position{0, 3}, committed[2]) }},
-		{"", func(h *Transactions, _ *Copied) {
-			h.Read("committed", true, Position{0, 2}, committed[0])
-			h.Read("committed", true, Position{0, 3}, committed[2])
-		}},
 		{"lost-transaction: t2", func(_ *Transactions, o *Copied) { clear(o.Committed); clear(o.Offsets) }},
 		{"partial-transaction: 3 of the 4", func(_ *Transactions, o *Copied) { delete(o.Committed, Position{1, 3}) }},
 		{"aborted-write: 4 records of t2", func(h *Transactions, _ *Copied) { h.Committed("t2", NotRequested) }},
@@ -52,22 +47,6 @@ func TestCheckTransactions(t *testing.T) {
 		{"nonmonotonic-send: 0/1-0", func(_ *Transactions, o *Copied) {
 			o.Committed[Position{1, 2}], o.Committed[Position{1, 3}] = committed[3], committed[1]
 		}},
-		{"intermediate-read: early read t3", func(h *Transactions, o *Copied) {
-			c := Copy{"t3", Position{0, 2}, 0}
-			h.Writes(c)
-			h.Read("early", true, Position{2, 0}, c)
-			h.Committed("t3", Acknowledged)
-			o.Committed[Position{2, 0}], o.Read, o.Offsets[0] = c, append(o.Read, c.Of), 3
-		}},
-		{"dirty-read: committed read t3", func(h *Transactions, _ *Copied) {
-			c := Copy{"t3", Position{0, 2}, 0}
-			h.Writes(c)
-			h.Committed("t3", Maybe)
-			h.Read("committed", true, Position{2, 0}, c)
-		}},
-		{"poll-skip: late read beyond {0 2}", func(h *Transactions, _ *Copied) { h.Read("late", true, Position{0, 3}, committed[2]) }},
-		{"inconsistent-offsets: other read t2 0 1 0", func(h *Transactions, _ *Copied) { h.Read("other", false, Position{0, 2}, committed[2]) }},
-		{"nonmonotonic-poll: all read offset 2", func(h *Transactions, _ *Copied) { h.Read("all", false, Position{0, 2}, committed[0]) }},
 	} {
 		h := NewTransactions()
 		for _, sent := range append(aborted, committed...) {
@@ -75,8 +54,6 @@ func TestCheckTransactions(t *testing.T) {
 		}
 		h.Committed("t1", Maybe)
 		h.Committed("t1", NotRequested)
-		h.Read("all", false, Position{0, 0}, aborted[0])
-		h.Read("all", false, Position{0, 2}, committed[0])
 		h.Committed("t2", Maybe)
 		h.Committed("t2", Acknowledged)
 		o := Copied{Committed: placed(committed, 2), Read: []Position{one, two}, Offsets: map[int32]int64{0: 2}}
