@@ -64,6 +64,9 @@ var kinds = slices.Concat(
 	corruptions,
 	topicActions,
 	clusterActions,
+	restarts,
+	membershipChanges,
+	recoveries,
 	mirrorActions,
 )
 
