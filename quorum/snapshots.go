@@ -226,12 +226,6 @@ func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
 	dir := s.dir.Load()
 	now := min(s.steady.Ms(time.Now()), time.Now().UnixMilli()) // Either clock may be ahead: one since startup, the other since a jump.
 	retention := snapshot.Retention{MaxBytes: s.cfg.RetentionBytes, MaxAgeMs: s.cfg.Retention.Milliseconds()}
-	if retention.MaxBytes < 0 {
-		retention.MaxBytes = 1<<63 - 1
-	}
-	if s.cfg.Retention < 0 {
-		retention.MaxAgeMs = now
-	}
 	for len(dir.List()) > 1 {
 		start, deleted, err := dir.Expire(retention, now, store.LogBytes())
 		if err != nil || !deleted {

@@ -148,6 +148,7 @@ func TestExpire(t *testing.T) {
 		logStart kafka.Offset
 	}{
 		{"within the limits", Retention{MaxBytes: 3*size + 10, MaxAgeMs: nowMs}, 10, "30-1 20-1 10-1", 0},
+		{"no limits", Retention{MaxBytes: -1, MaxAgeMs: -1}, 1 << 40, "30-1 20-1 10-1", 0},
 		{"one byte over the limit", Retention{MaxBytes: 3*size + 9, MaxAgeMs: nowMs}, 10, "30-1 20-1", 20},
 		{"two snapshots over the limit", Retention{MaxBytes: 2*size - 1, MaxAgeMs: nowMs}, 0, "30-1", 30},
 		{"the last snapshot is kept", Retention{MaxBytes: 1, MaxAgeMs: 0}, 1 << 40, "30-1", 30},

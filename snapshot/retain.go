@@ -9,7 +9,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Retention holds the retention limits (metadata.max.retention.bytes and metadata.max.retention.ms).
+// Retention holds the retention limits (metadata.max.retention.bytes and metadata.max.retention.ms). A negative value means no limit.
 type Retention struct {
 	MaxBytes int64 // combined size of the log and snapshots
 	MaxAgeMs int64 // measured from the snapshot's LastContainedLogTimestampMs
@@ -30,7 +30,10 @@ func (d *Dir) Expire(r Retention, nowMs, logBytes int64) (logStart kafka.Offset,
 	for _, s := range list {
 		total += s.Size
 	}
-	if total <= r.MaxBytes {
+	if r.MaxBytes < 0 || total <= r.MaxBytes {
+		if r.MaxAgeMs < 0 {
+			return 0, false, nil
+		}
 		young, err := d.younger(oldest.ID, nowMs-r.MaxAgeMs)
 		if err != nil || young {
 			return 0, false, err

@@ -45,11 +45,14 @@ type Fetcher struct {
 	retention snapshot.Retention
 	// snapshotBytes is the number of log bytes after which a new snapshot is written.
 	snapshotBytes int64
+	// snapshotInterval is the time after which new records cause a snapshot. Zero disables that.
+	snapshotInterval time.Duration
 
 	conn               *link.Conn
 	leaderEpoch        kafka.LeaderEpoch // epoch of the last leader discovered
 	incoming           *incomingSnapshot
 	bytesSinceSnapshot int64         // bytes stored since the last snapshot
+	snapshotAt         time.Time     // of the last snapshot, or of the start
 	caughtUp           chan struct{} // closed once the log has caught up with the leader
 	// following is closed when the loader may start reading.
 	following   chan struct{}

@@ -76,8 +76,9 @@ func Open(cfg Config) (*Fetcher, error) {
 		quorum: cfg.Quorum, link: cfg.Link, timeout: max(brokerCfg.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
 		learned: cfg.Learned, contact: cfg.Contact, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
-		snapshotBytes: metadataCfg.SnapshotBytes, retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
-		caughtUp: make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
+		snapshotBytes: metadataCfg.SnapshotBytes, snapshotInterval: metadataCfg.SnapshotInterval, snapshotAt: time.Now(),
+		retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
+		caughtUp:  make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
 	}
 	if brokerCfg.ServeWithoutQuorum {
 		f.peers = func(im *image.Image) []kafka.Endpoint {

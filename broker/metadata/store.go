@@ -194,13 +194,17 @@ func (f *Fetcher) saveSnapshot(im *image.Image) error {
 	return nil
 }
 
-// makeSnapshot writes a snapshot of the published image if the log has grown enough. It then trims the log up to the oldest retained snapshot.
+func (f *Fetcher) snapshotDue(now time.Time) bool {
+	return f.bytesSinceSnapshot >= f.snapshotBytes || f.snapshotInterval > 0 && now.Sub(f.snapshotAt) >= f.snapshotInterval
+}
+
+// makeSnapshot writes a snapshot of the published image if one is due. It then trims the log up to the oldest retained snapshot.
 func (f *Fetcher) makeSnapshot() error {
 	im := f.loader.Image()
-	if f.bytesSinceSnapshot < f.snapshotBytes || !f.canSave(im) {
+	if !f.snapshotDue(time.Now()) || !f.canSave(im) {
 		return nil // checked again after the next batch
 	}
-	f.bytesSinceSnapshot = 0
+	f.bytesSinceSnapshot, f.snapshotAt = 0, time.Now()
 	if err := f.saveSnapshot(im); err != nil {
 		return err
 	}
