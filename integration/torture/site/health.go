@@ -26,7 +26,7 @@ type Finding struct {
 
 // Health runs the health check. A failure of the command itself is returned as a finding.
 func (c *Cluster) Health(ctx context.Context) (h Health) {
-	result := c.Query(ctx, "cluster health -o json --timeout 5s")
+	result := c.Query(ctx, "cluster health -o json --timeout 15s")
 	if result.Decode(&h) != nil {
 		return Health{Findings: []Finding{{Problem: fmt.Sprintf("the command failed: %.200s", result.Stderr)}}}
 	}
