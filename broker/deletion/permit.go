@@ -14,6 +14,8 @@ import (
 type Confirmation struct {
 	// NowMs is a wall-clock time that had passed when the request was made.
 	NowMs int64
+	// MaxLagMs is how far one slow clock can have put NowMs behind. A deadline that is stored must allow for it.
+	MaxLagMs int64
 }
 
 // Clock is a reading of one node's wall clock.
@@ -33,12 +35,17 @@ func Confirm(own Clock, reported []Clock) Confirmation {
 		}
 	}
 	slices.Sort(times)
+	if len(times) == 2 { // No third clock shows which one is right.
+		return Confirmation{NowMs: times[0], MaxLagMs: times[1] - times[0]}
+	}
 	return Confirmation{NowMs: times[max(len(times)-2, 0)]}
 }
 
 // Permit allows the deletion of selected records that have expired by NowMs.
 type Permit struct {
 	NowMs int64
+	// MaxLagMs is copied from the Confirmation.
+	MaxLagMs int64
 	// Confirmed is false if the deletion rests on the last known config. It then proves nothing to other replicas.
 	Confirmed bool
 	// Customary is true if the deletion is unconfirmed only because of ErrLegacyControllers. It is then normal, and compaction may use it too.
@@ -59,7 +66,7 @@ type Permits struct {
 // Confirmed returns the permit for a confirmation that arrived at the monotonic time steadyMs.
 func (p *Permits) Confirmed(c Confirmation, steadyMs int64) Permit {
 	p.aheadMs, p.known = c.NowMs-steadyMs, true
-	return Permit{NowMs: c.NowMs, Confirmed: true}
+	return Permit{NowMs: c.NowMs, MaxLagMs: c.MaxLagMs, Confirmed: true}
 }
 
 // Unconfirmed returns the permit of a broker that could not obtain a confirmation. It returns false unless the disk is nearly full, in which case waiting

@@ -31,7 +31,7 @@ func TestOnlyANearlyFullDiskDeletesWithoutAConfirmation(t *testing.T) {
 	if permit, ok := p.Unconfirmed(true, 5000, 10); !ok || permit != (Permit{NowMs: 5000}) {
 		t.Errorf("before the first confirmation, got %+v, %v", permit, ok)
 	}
-	if permit := p.Confirmed(Confirmation{6000}, 20); permit != (Permit{NowMs: 6000, Confirmed: true}) {
+	if permit := p.Confirmed(Confirmation{NowMs: 6000}, 20); permit != (Permit{NowMs: 6000, Confirmed: true}) {
 		t.Errorf("a confirmation gave %+v", permit)
 	}
 	if permit, _ := p.Unconfirmed(true, 1_000_000, 120); permit != (Permit{NowMs: 6100}) {

@@ -28,6 +28,8 @@ type DirtyRange struct {
 	End   kafka.Offset // base offset of the first uncleanable segment
 	// CleanBytes is the size before First, and DirtyBytes is the size between First and End.
 	CleanBytes, DirtyBytes int64
+	// ClockLagMs is how far the time of the compaction may be behind. It extends new delete horizons, which a correct clock will judge.
+	ClockLagMs int64
 	// overdue is true if a dirty record is older than max.compaction.lag.ms.
 	overdue bool
 }
@@ -147,7 +149,7 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	}
 	var replaced []string
 	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs, End: c.r.End, Active: c.producers()}
-	f.Transactions = compaction.NewTransactions()
+	f.Transactions, f.ClockLagMs = compaction.NewTransactions(), c.r.ClockLagMs
 	for _, group := range c.groups(end) {
 		paths, err := c.cleanGroup(ctx, f, group)
 		replaced = append(replaced, paths...)

@@ -134,6 +134,7 @@ func (d *Dirs) clean(all context.Context, s selected[storage.DirtyRange], permit
 	if r.End = min(r.End, s.selection.End); err != nil || r.End <= r.First || !l.Config().Compacts() || !r.Due(l.Config()) {
 		return false // The next scan handles an error.
 	}
+	r.ClockLagMs = permit.MaxLagMs
 	throttle := func(ctx context.Context, n int) error {
 		if !l.Config().Compacts() {
 			stop()

@@ -13,9 +13,11 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/protocol/batch"
 )
 
 // outage is a broker with one expired log and one dirty log, whose controllers respond only while up is true.
@@ -37,7 +39,8 @@ func newOutage(t *testing.T) *outage {
 	o.Cleaner = storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Second}
 	o.Confirm = func(ctx context.Context) (deletion.Confirmation, error) {
 		if x.up.Load() {
-			return deletion.Confirmation{NowMs: time.Now().UnixMilli() - x.leadMs.Load()}, nil
+			nowMs := time.Now().UnixMilli()
+			return deletion.Confirm(deletion.Clock{Node: 1, NowMs: nowMs}, []deletion.Clock{{Node: 2, NowMs: nowMs - x.leadMs.Load()}}), nil
 		}
 		if <-ctx.Done(); x.legacy.Load() {
 			return deletion.Confirmation{}, deletion.ErrLegacyControllers
@@ -163,4 +166,26 @@ func TestNearlyFullDiskDeletesWithoutAConfirmation(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSlowClockDoesNotShortenTheRetentionOfTombstones(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x, b, nowMs := newOutage(t), batch.NewBuilder(batch.Compression{}), time.Now().UnixMilli()
+		b.Add(nowMs, []byte("k"), nil)
+		_, err := x.dirty.AppendLeader(b.AppendTo(nil, 0, 0), 0, storage.AppendOptions{NowMs: nowMs})
+		mustSucceed(t, err)
+		x.dirty.SetHighWatermark(x.dirty.LogEnd())
+		mustSucceed(t, x.dirty.Roll(nowMs))
+		x.leadMs.Store((48 * time.Hour).Milliseconds())
+		x.up.Store(true)
+		time.Sleep(time.Hour)
+		var horizon int64
+		for v, err := range batch.All(storagetest.ReadAll(t, x.dirty, 1<<20)) {
+			mustSucceed(t, err)
+			horizon, _ = v.DeleteHorizon()
+		}
+		if want := nowMs + x.dirty.Config().DeleteRetentionMs; horizon < want {
+			t.Errorf("the delete horizon is %d, want at least %d", horizon, want)
+		}
+	})
 }

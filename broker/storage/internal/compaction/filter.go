@@ -29,6 +29,7 @@ type Filter struct {
 	Offsets           *OffsetMap
 	Transactions      *Transactions
 	NowMs             int64
+	ClockLagMs        int64 // how far NowMs may be behind
 	DeleteRetentionMs int64
 	// End is the end offset of the cleaning round. The batch that ends there is retained, even if it is empty, so that the last offset is not lost.
 	End kafka.Offset
@@ -73,7 +74,7 @@ func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 	}
 	// Set the delete horizon the first time the cleaner sees a tombstone, or the marker of a transaction that has no records left.
 	if !has && (k.tombstones || discardable && v.Control()) {
-		k.horizon, k.hasHorizon, k.moved = f.NowMs+f.DeleteRetentionMs, true, true
+		k.horizon, k.hasHorizon, k.moved = f.NowMs+f.ClockLagMs+f.DeleteRetentionMs, true, true
 	}
 	if k.count == v.Count() && !k.moved {
 		return append(dst, v...), nil
