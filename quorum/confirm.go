@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,6 +27,9 @@ const (
 
 // clockReports holds the wall clocks and problems of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
 type clockReports struct {
+	// peerMs is the time in the latest Fetch of any other node.
+	peerMs atomic.Int64
+
 	mu     sync.Mutex
 	byNode map[kafka.NodeID]clockReport
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
@@ -32,6 +33,9 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 		replica = kafka.NodeID(req.ReplicaState.ID)
 	}
 	c.clocks.record(replica, req, time.Now())
+	if nowMs, ok := protocol.WallClock(req); ok && replica >= 0 && replica != c.cfg.Core.Self {
+		c.clocks.peerMs.Store(nowMs)
+	}
 	deadline := time.Now().Add(min(maxFetchWait, time.Duration(req.MaxWaitMillis)*time.Millisecond))
 	result := kmsg.NewFetchResponseTopicPartition()
 	for noted := false; ; {

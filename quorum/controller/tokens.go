@@ -217,7 +217,7 @@ func tokenRemoval(t *image.DelegationToken) record.Message {
 func ExpireTokens(in Input) Decision {
 	var d Decision
 	for token := range in.Image.DelegationTokens() {
-		if tokenExpired(token, min(in.NowMs, in.WallMs())) { // A jump of the wall clock must not remove a token.
+		if tokenExpired(token, min(max(in.NowMs, in.PeerWallMs), in.WallMs())) { // A jump of the wall clock counts only if another node agrees.
 			d.Records = append(d.Records, tokenRemoval(token))
 		}
 	}

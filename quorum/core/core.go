@@ -161,6 +161,7 @@ type Core struct {
 	out            *Effects // effects of the current step
 	now            int64    // time of the current step
 	wallAheadMs    int64    // see SetWallClock
+	peerWallMs     int64    // see SetWallClock
 	changed        bool     // the public state changed in this step
 }
 
@@ -281,8 +282,8 @@ func (c *Core) Step(nowMs int64, ev Event) (Effects, error) {
 	return out, nil
 }
 
-// SetWallClock sets how far the wall clock is ahead of the time that Step receives, which must not jump.
-func (c *Core) SetWallClock(aheadMs int64) { c.wallAheadMs = aheadMs }
+// SetWallClock sets how far the wall clock is ahead of the time that Step receives, which must not jump, and a time that another node has reported.
+func (c *Core) SetWallClock(aheadMs, peerMs int64) { c.wallAheadMs, c.peerWallMs = aheadMs, peerMs }
 
 func (c *Core) wallMs() int64 { return c.now + c.wallAheadMs }
 

@@ -33,6 +33,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 		Image:        c.pending,
 		NowMs:        c.now,
 		WallAheadMs:  c.wallAheadMs,
+		PeerWallMs:   c.peerWallMs,
 		Rand:         c.rand,
 		NextOffset:   c.next,
 		KRaftVersion: c.kraft,

@@ -8,12 +8,12 @@ import (
 	"kvorum/quorum/controller"
 )
 
-func TestWallClockDatesChangesButExpiresNothing(t *testing.T) {
+func TestWallClockDatesChangesButExpiresNothingAlone(t *testing.T) {
 	const dayMs = 86_400_000
 	c := newFaultCluster(t, "2")
 	c.start(1, 2, withTokens)
 	for i, aheadMs := range []int64{0, dayMs, -dayMs} {
-		c.core.SetWallClock(aheadMs)
+		c.core.SetWallClock(aheadMs, c.now)
 		c.run(1000)
 		c.want(healthyLayout)
 		token := c.reply(c.forwarded(byte(i+1), &kmsg.CreateDelegationTokenRequest{Version: 3})).Response.(*kmsg.CreateDelegationTokenResponse)
@@ -23,5 +23,9 @@ func TestWallClockDatesChangesButExpiresNothing(t *testing.T) {
 		if d := controller.ExpireTokens(c.core.input(controller.Caller{})); len(d.Records) > 0 {
 			t.Errorf("a jump of %d ms removes %d tokens", aheadMs, len(d.Records))
 		}
+	}
+	c.core.SetWallClock(30*dayMs, c.now+30*dayMs)
+	if d := controller.ExpireTokens(c.core.input(controller.Caller{})); len(d.Records) != 3 {
+		t.Errorf("after a correction that another node confirms, %d tokens are removed, want 3", len(d.Records))
 	}
 }
