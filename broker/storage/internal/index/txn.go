@@ -10,6 +10,7 @@ import (
 
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
 )
 
@@ -27,7 +28,7 @@ type AbortedTransaction struct {
 // A follower appends many batches at once, so its LastStable can be the first offset of a transaction that starts after the marker, as in Apache Kafka.
 // Such a value proves nothing, because a truncation may since have replaced the batches in between.
 func (a AbortedTransaction) EndsSearch(upTo kafka.Offset) bool {
-	return upTo <= a.LastStable && a.LastStable <= a.Last+1
+	return upTo <= a.LastStable && (a.LastStable <= a.Last+1 || planted.Is(planted.ForgetNextOfProducer))
 }
 
 // Txn lists the aborted transactions whose markers are in a segment, in marker order (TransactionIndex). The file exists only if the segment has
