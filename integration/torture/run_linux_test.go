@@ -1,6 +1,7 @@
 package torture
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -170,7 +171,9 @@ func (r *run) scrubDamaged(ctx context.Context) error {
 
 func (r *run) audit(ctx context.Context) {
 	sys := r.system
-	sys.Timeline.Note("audit", "starts")
+	load, err := os.ReadFile("/proc/loadavg")
+	sys.Must(err)
+	sys.Timeline.Note("audit", "starts, at a load average of %s", bytes.Fields(load)[0])
 	var audits sync.WaitGroup
 	audits.Go(func() { oracle.AuditReplicas(ctx, sys.Main, sys.Topics.All()) })
 	audits.Go(func() { r.leftovers.Audit(ctx) })

@@ -29,7 +29,7 @@ const (
 	TaskNotDone timeline.Check = "periodic-task"
 )
 
-const scrapeInterval = 8 * time.Second
+const scrapeInterval, scrapesPerWalk = 10 * time.Second, 3
 
 // processMetrics are the resources of a process, with the increase that a change of its roles and replicas can explain.
 var processMetrics = map[string]float64{"go_goroutines": 150, "process_open_fds": 200, "go_memstats_heap_alloc_bytes": 32 << 20}
@@ -48,12 +48,17 @@ type Resources struct {
 	tasks  age.Tasks
 }
 
-// Run scrapes the metrics until the context ends.
+// Run takes samples until the context ends.
 func (r *Resources) Run(ctx context.Context) {
-	for clock.Sleep(ctx, scrapeInterval) {
-		r.scrapeAll(ctx)
+	for i := 0; clock.Sleep(ctx, scrapeInterval); i++ {
+		if r.scrapeAll(ctx); i%scrapesPerWalk == 0 {
+			r.walkDisks()
+		}
 	}
 }
+
+// Audit takes a sample while all nodes are running.
+func (r *Resources) Audit(ctx context.Context) { r.scrapeAll(ctx) }
 
 func (r *Resources) scrapeAll(ctx context.Context) {
 	for _, n := range r.Site.Nodes() {
@@ -101,9 +106,8 @@ func scrape(ctx context.Context, address string) (map[string]float64, error) {
 
 var internalSegment = regexp.MustCompile(`/(__[a-z_]+)-\d+/\d+\.log$`)
 
-// Audit counts the files, and the bytes of each internal topic. It sums them over a cluster, because replicas move.
-func (r *Resources) Audit(ctx context.Context) {
-	r.scrapeAll(ctx)
+// walkDisks counts the files, and the bytes of each internal topic. It sums them over a cluster, because replicas move.
+func (r *Resources) walkDisks() {
 	for _, c := range r.Site.Clusters() {
 		files, bytes := 0.0, map[string]float64{}
 		for _, n := range c.Nodes() {

@@ -56,8 +56,15 @@ func (sys *System) CreateTopics(ctx context.Context) error {
 func (sys *System) newTopicName() string { return fmt.Sprint(disposablePrefix, sys.lastTopic.Add(1)) }
 
 // TidyTopics runs after an audit. It trims old records, so that the disk usage can level off, and deletes the topics that delayed requests have
-// created or restored.
+// created or restored. It also replaces a disposable topic, so that the tasks for deleted topics have work whatever the schedule is.
 func (sys *System) TidyTopics(ctx context.Context) {
+	if old := sys.Topics.Where(disposable); len(old) > 0 {
+		spec := old[0].Spec
+		spec.Name = sys.newTopicName()
+		if _, err := sys.Topics.Create(ctx, spec); err == nil {
+			sys.Topics.Remove(old[0])
+		}
+	}
 	topics := sys.Topics.All()
 	for _, t := range topics {
 		t.Model.Drained()
