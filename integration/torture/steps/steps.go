@@ -67,6 +67,7 @@ var kinds = slices.Concat(
 	restarts,
 	membershipChanges,
 	recoveries,
+	drills,
 	mirrorActions,
 )
 
