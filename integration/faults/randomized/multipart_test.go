@@ -46,16 +46,20 @@ func TestInterruptedMultipartUploads(t *testing.T) {
 	s.bulk.Produce(bulkSegmentRecords)
 	s.awaitAffectedRequest()
 	s.awaitIncompleteUploads(true)
-	s.proxy.Set(testminio.LostResponses, 0)
 	d.Nodes[0].Kill()
-	s.bulk.Produce(1)
 	s.bulk.Eventually("the new leader to start an upload", func(context.Context) error {
 		if keys := s.proxy.MultipartKeys(); len(keys) < 2 {
 			return fmt.Errorf("the uploads are %q", keys)
 		}
 		return nil
 	})
+	s.bulk.Produce(1)
+	s.proxy.ResetUploads()
+	s.proxy.Set(testminio.LostResponses, 0)
+	s.awaitAffectedRequest()
+	s.bulk.Produce(1)
 	s.proxy.Set(testminio.Healthy, 0)
+	cluster.StartReady(t.Context(), t, d.Nodes[0]) // Only the uploader deletes an unfinished copy.
 	s.bulk.AwaitOffset(tiering.EarliestLocal, "leave zero", func(start int64) bool { return start > 0 })
 	s.bulk.AwaitSegments(s.store, bulkTopic, func(segments []tiering.Segment) error {
 		if len(segments) != 1 || segments[0].State != core.CopyFinished {
