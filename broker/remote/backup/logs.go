@@ -55,7 +55,11 @@ func (w *logWriter) round(ctx context.Context) error {
 			b = &logBackup{objects: w.objects, throttle: w.cfg.Throttle, epoch: p.Epoch}
 		}
 		w.backups[p.Key] = b
-		if err := b.update(ctx, l, p); err == nil {
+		err := b.update(ctx, l, p)
+		if later, leads := l.position(time.Now()); err != nil && leads && later.Start > p.Start { // Records were deleted on purpose during the upload.
+			err = b.update(ctx, l, later)
+		}
+		if err == nil {
 			b.currentAt = began
 		} else if first == nil {
 			if _, leads := l.position(time.Now()); leads { // Otherwise the next leader is responsible.

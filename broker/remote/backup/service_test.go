@@ -452,3 +452,16 @@ func TestRecordsAreChargedBeforeTheirUpload(t *testing.T) {
 		t.Errorf("%d bytes were charged, want %d", charged, want)
 	}
 }
+
+func TestDeletionDuringTheBackupIsNoFailure(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.write(0, "a")
+	w.write(1, "b")
+	trimming := func() (kafka.Offset, error) {
+		_, err := w.log.DeleteRecordsTo(1)
+		return w.log.HighWatermark(), err
+	}
+	w.backUpLogs(w.broker(1, 0, func(c *Config) { c.Led = func() []Led { return []Led{{w.log, 0, trimming}} } }))
+	w.latest("b")
+}
