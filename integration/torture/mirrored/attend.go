@@ -104,9 +104,6 @@ func (p *Pair) excuseGaps() {
 
 // compareKeys trusts the result of verify. The model excuses nothing afterward, so the audit finds a wrong result.
 func (p *Pair) compareKeys(ctx context.Context, verify, resume string) error {
-	if !strings.Contains(verify, "FILE") {
-		verify += " --source-config FILE"
-	}
 	switch result := p.Standby.Run(ctx, "%s", strings.Replace(verify, "FILE", credentials(p.Primary), 1)); result.Status {
 	case 0:
 		return p.Standby.Run(ctx, "%s --accept-keys", resume).Err()

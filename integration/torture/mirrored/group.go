@@ -58,10 +58,13 @@ func (g *group) consume(ctx context.Context, _ *rand.Rand) {
 		kgo.SessionTimeout(6*time.Second), kgo.RebalanceTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second),
 	)
 	defer client.Close()
-	for clock.Sleep(ctx, time.Second) {
+	for pause := time.Second; clock.Sleep(ctx, pause); {
 		records := client.PollFetches(ctx).Records()
-		if len(records) == 0 {
+		if pause = time.Second; len(records) == 0 {
 			continue
+		}
+		if time.Since(records[0].Timestamp) > age.Day/3 {
+			pause = 0 // Each fetch returns only one small segment.
 		}
 		next, sent := g.process(records), time.Now()
 		if client.CommitRecords(ctx, records...) != nil {

@@ -29,7 +29,7 @@ func retained(d time.Duration) model.Retention {
 
 var specs = []workload.Spec{
 	{Name: prefix + "events", Partitions: 1, Retention: retained(age.Day)},
-	{Name: prefix + "history", Partitions: 1, Retention: retained(3 * age.Week)},
+	{Name: prefix + "history", Partitions: 1, Retention: retained(2 * age.Week)},
 	{Name: prefix + "table", Partitions: 2, Retention: model.Forever, Compacted: true},
 }
 
@@ -52,7 +52,8 @@ type Pair struct {
 // Start starts the second cluster, creates the topics and their mirror, and starts the applications.
 func Start(ctx context.Context, main *site.Cluster, seed uint64) *Pair {
 	s := main.Site
-	p := &Pair{Primary: main, Standby: s.StartCluster(ctx, "second", plan.Layout{Mirror: true}), clients: workload.NewTopics(main, ^seed), gaps: map[string]bool{}}
+	second := s.StartCluster(ctx, "second", plan.Layout{Mirror: true})
+	p := &Pair{Primary: main, Standby: second, clients: workload.NewTopics(main, ^seed), gaps: map[string]bool{}}
 	for _, spec := range specs {
 		t, err := p.clients.Create(ctx, spec)
 		s.Must(err)
