@@ -2,7 +2,6 @@ package mirroring
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +18,6 @@ import (
 type step string
 
 const (
-	commandStarted   step = "the command has started"
 	metadataAppended step = "the Raft log has grown"
 	markerAppended   step = "a partition has grown"
 )
@@ -39,32 +37,15 @@ type cutover struct {
 	failover bool
 	// lagging makes the source accept writes that a failover loses, and sourceDown kills the source before a failover.
 	lagging, sourceDown bool
-	// The victim is killed a delay after the step.
+	// The victim is killed at the step.
 	victim  victim
 	step    step
-	delay   time.Duration
 	reverse bool
-}
-
-func pick[T any](r *round, choices ...T) T { return choices[r.random.IntN(len(choices))] }
-
-func (r *round) drawCutover() cutover {
-	c := cutover{
-		failover: r.sourceLost || pick(r, true, false), lagging: pick(r, true, false), sourceDown: pick(r, true, false, false),
-		victim: pick(r, nothing, theCommand, oneNode, oneNode, oneNode, allNodes), step: pick(r, commandStarted, metadataAppended, markerAppended),
-		reverse: r.retained[0] == nil && pick(r, true, false),
-	}
-	limit := 5 * time.Millisecond // This covers the replication of the markers and the leaders' reports.
-	if c.step == commandStarted {
-		limit = 300 * time.Millisecond
-	}
-	c.delay = time.Duration(r.random.Int64N(int64(limit)))
-	return c
 }
 
 // cutOver makes the destination writable, checks it, and removes the round's mirror and topics.
 func (r *round) cutOver(c cutover) {
-	r.t.Log("cutover:", c)
+	r.t.Logf("cutover: %+v", c)
 	var open *kgo.Client
 	if c.failover {
 		open = r.failOver(c)
@@ -132,7 +113,7 @@ func (r *round) interrupt(c cutover, subcommand string) {
 		r.expect(0, subcommand, "--yes")
 		return
 	}
-	node, watched := r.anyBroker(r.destination), r.watchedFiles(c.step)
+	node, watched := r.destination.leader(r.topic, 0), r.watchedFiles(c.step)
 	before := totalSize(watched)
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
@@ -141,10 +122,9 @@ func (r *round) interrupt(c cutover, subcommand string) {
 		_, status := r.run(ctx, subcommand, "--yes")
 		exited <- status
 	}()
-	for c.step != commandStarted && len(exited) == 0 && totalSize(watched) == before {
+	for len(exited) == 0 && totalSize(watched) == before {
 		time.Sleep(100 * time.Microsecond)
 	}
-	time.Sleep(c.delay)
 	r.t.Logf("killing %s; the command is still running: %t", c.victim, len(exited) == 0)
 	switch c.victim {
 	case theCommand:
@@ -204,12 +184,4 @@ func (r *round) reverse(open *kgo.Client) {
 	r.source.awaitLogs(r.topic, logs, checkPromoted)
 	r.source.readCommitted(r.topic)
 	back.expect(0, "delete", "--yes")
-}
-
-func (c cutover) String() string {
-	text := "promote"
-	if c.failover {
-		text = fmt.Sprintf("failover (lagging: %t, source down: %t)", c.lagging, c.sourceDown)
-	}
-	return fmt.Sprintf("%s, kill %s %v after %s, reverse: %t", text, c.victim, c.delay, c.step, c.reverse)
 }

@@ -10,37 +10,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/mirrors"
-	"kvorum/integration/kit/cluster"
 	"kvorum/protocol/mirror"
 )
 
-// faults lists what can happen to a mirror. Each fault starts and ends with an idle source and with all nodes running.
+// faults lists what the torture test does not inject or observe, each with the cutover that follows it. Each fault starts and ends with an idle source
+// and with all nodes running.
 var faults = []struct {
-	name   string
-	inject func(*round)
+	name    string
+	inject  func(*round)
+	cutover cutover
 }{
-	{"the source is down", (*round).killSource},
-	{"the source hangs", (*round).suspendSource},
-	{"the source throttles the mirror", (*round).throttle},
-	{"a leader of the source is killed", func(r *round) { r.killLeader(r.source) }},
-	{"a leader of the destination is killed", func(r *round) { r.killLeader(r.destination) }},
-	{"the source elects an unclean leader", (*round).electUncleanly},
-	{"the source topic is recreated", (*round).recreateTopic},
-	{"the source's retention overtakes the mirror", (*round).expireRecords},
-	{"the credentials expire", (*round).expireCredentials},
-}
-
-func (r *round) killSource() {
-	r.underLoad(func() {
-		cluster.Kill(r.source.brokers...)
-		r.awaitState(r.topic, roundPartitions, mirror.StateRetrying)
-		r.source.recover()
-	})
+	{"the source hangs", (*round).suspendSource,
+		cutover{failover: true, lagging: true, sourceDown: true, victim: allNodes, step: markerAppended, reverse: true}},
+	{"the source throttles the mirror", (*round).throttle, cutover{victim: theCommand, step: metadataAppended, reverse: true}},
+	{"an unclean leader has a shorter log", func(r *round) { r.electUncleanly(lostRecords-1, false) }, cutover{victim: oneNode, step: metadataAppended}},
+	{"an unclean leader has a log of the same length", func(r *round) { r.electUncleanly(lostRecords, true) }, cutover{victim: nothing}},
+	{"an unclean leader has a longer log", func(r *round) { r.electUncleanly(lostRecords+1, true) },
+		cutover{failover: true, victim: theCommand, step: metadataAppended}},
+	{"the source topic is recreated", (*round).recreateTopic, cutover{failover: true, victim: oneNode, step: metadataAppended}},
+	{"retention overtakes the mirror", (*round).expireRecords, cutover{victim: nothing}},
+	{"the credentials expire", (*round).expireCredentials, cutover{victim: allNodes, step: metadataAppended}},
 }
 
 // suspendSource leaves the connections open, so the only sign of the fault is a growing lag.
 func (r *round) suspendSource() {
-	lagMs := 500 + r.random.Int64N(500)
+	const lagMs = 1000
 	r.underLoad(func() {
 		for _, b := range r.source.brokers {
 			b.Pause()
@@ -66,8 +60,11 @@ func (r *round) throttle() {
 	}
 	r.underLoad(func() {
 		alter(kadm.AlterClientQuotaOp{Value: 50_000})
+		producer := r.source.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 		r.awaitStatus(r.topic, "throttling", func(partitions []mirrors.Partition) bool {
-			r.source.write(r.topic, 200, kgo.ProducerBatchCompression(kgo.NoCompression()))
+			for range 15 { // Together, the batches exceed the quota even on a slow machine. A single batch above the quota could never be fetched.
+				r.source.produce(producer, &kgo.Record{Topic: r.topic, Value: make([]byte, 10_000)})
+			}
 			return slices.ContainsFunc(partitions, func(p mirrors.Partition) bool { return p.Throttled })
 		})
 		r.destination.awaitBeyond(r.topic, r.destination.ends(r.topic))
@@ -75,20 +72,13 @@ func (r *round) throttle() {
 	})
 }
 
-func (r *round) killLeader(s *site) {
-	r.underLoad(func() {
-		s.leader(r.topic, 0).Kill()
-		r.awaitProgress()
-		s.recover()
-	})
-}
+const lostRecords = 2
 
-// electUncleanly makes the source lose mirrored records of partition 0. It then writes fewer, as many or more records at their offsets.
-func (r *round) electUncleanly() {
-	const lost = 2
+// electUncleanly makes the source lose mirrored records of partition 0, and writes other records at their offsets. A paused mirror sees only the
+// rewritten log, and never the shorter one.
+func (r *round) electUncleanly(rewritten int, paused bool) {
+	const stale, current = 0, 1
 	s := r.source
-	stale := r.random.IntN(len(s.ids))
-	current := (stale + 1) % len(s.ids)
 	s.setConfigs(r.topic, map[string]string{"min.insync.replicas": "1"})
 	s.Eventually("the reassignment of partition 0", func(ctx context.Context) error {
 		responses, err := s.Admin().AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{r.topic: {0: {s.ids[current], s.ids[stale]}}})
@@ -106,9 +96,8 @@ func (r *round) electUncleanly() {
 	}
 	divergence := s.ends(r.topic)[0].Offset
 	s.brokers[stale].Kill()
-	write(lost)
+	write(lostRecords)
 	mirrored := r.awaitCaughtUp()
-	paused := r.random.IntN(2) == 0 // A paused mirror sees only the rewritten log, and never the shorter one.
 	if paused {
 		r.pause()
 	}
@@ -122,7 +111,7 @@ func (r *round) electUncleanly() {
 		}
 		return nil
 	})
-	write(lost - 1 + r.random.IntN(3))
+	write(rewritten)
 	s.recover()
 	if paused {
 		r.expect(0, "resume")
@@ -155,7 +144,7 @@ func (r *round) expireRecords() {
 	mirrored := r.awaitCaughtUp()
 	r.pause()
 	r.source.appendSentinels(r.topic, roundPartitions)
-	r.source.write(r.topic, 1+r.random.IntN(10))
+	r.source.write(r.topic, 5)
 	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "1"})
 	r.source.awaitLogs(r.topic, make([]partitionLog, roundPartitions), checkIdentical)
 	r.source.setConfigs(r.topic, map[string]string{"retention.ms": "-1"})

@@ -2,13 +2,11 @@ package mirroring
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 	"kvorum/protocol/mirror"
 )
@@ -20,7 +18,6 @@ const roundPartitions = loadedPartitions + 2
 type round struct {
 	link
 	t          *testing.T
-	random     *rand.Rand
 	topic      string
 	group      *group
 	collisions *collisions
@@ -30,28 +27,23 @@ type round struct {
 	sourceLost bool
 }
 
-// TestMirrorFaults runs KVORUM_ROUNDS rounds between two reference clusters. The faults take turns, and the seed of a round selects everything else, so
-// KVORUM_SEED=N KVORUM_ROUNDS=1 repeats the subtest seed-N.
+// TestMirrorFaults runs one round for each fault between two reference clusters.
 func TestMirrorFaults(t *testing.T) {
-	testtier.Soak(t, "KVORUM_ROUNDS")
-	first, rounds := cluster.EnvInt(t, "KVORUM_SEED", 1), cluster.EnvInt(t, "KVORUM_ROUNDS", len(faults))
+	testtier.Soak(t)
 	source, destination := startPair(t)
-	for seed := first; seed < first+rounds; seed++ {
-		passed := t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
-			r := startRound(t, source, destination, seed)
-			f := faults[seed%len(faults)]
-			t.Log("fault:", f.name)
+	for i, f := range faults {
+		passed := t.Run(f.name, func(t *testing.T) {
+			r := startRound(t, source, destination, i)
 			f.inject(r)
-			r.cutOver(r.drawCutover())
+			r.cutOver(f.cutover)
 		})
 		if !passed { // The clusters are in an unknown state.
 			return
 		}
 	}
-	t.Logf("%d seeds: each mirrored batch is identical to the source's, and no record of a colliding producer is lost", rounds)
 }
 
-// TestFailoverAndReverse is one round without random choices.
+// TestFailoverAndReverse is one round without a fault before the cutover.
 func TestFailoverAndReverse(t *testing.T) {
 	source, destination := startPair(t)
 	startRound(t, source, destination, 0).cutOver(cutover{failover: true, step: markerAppended, victim: oneNode, reverse: true})
@@ -69,10 +61,10 @@ func startPair(t *testing.T) (source, destination *site) {
 }
 
 // startRound creates a topic and its mirror, and waits until the mirror has caught up.
-func startRound(t *testing.T, source, destination *site, seed int) *round {
-	name := fmt.Sprint("round-", seed)
+func startRound(t *testing.T, source, destination *site, number int) *round {
+	name := fmt.Sprint("round-", number)
 	r := &round{
-		link: link{name: name, source: source.in(t), destination: destination.in(t)}, t: t, random: rand.New(rand.NewPCG(uint64(seed), 0)),
+		link: link{name: name, source: source.in(t), destination: destination.in(t)}, t: t,
 		topic: name, group: newGroup(name, name), retained: make([]partitionLog, roundPartitions),
 	}
 	r.logStatusOnFailure()
@@ -123,14 +115,10 @@ func (r *round) awaitProgress() {
 func (r *round) checkStopped(n int, state mirror.State, unchanged []partitionLog) {
 	r.t.Helper()
 	r.awaitState(r.topic, n, state)
-	if r.random.IntN(2) == 0 { // The state is not stored, so the next leader must find the problem again.
-		r.destination.leader(r.topic, 0).Kill()
-		r.destination.recover()
-		r.awaitState(r.topic, n, state)
-	}
+	r.destination.leader(r.topic, 0).Kill() // The state is not stored, so the next leader must find the problem again.
+	r.destination.recover()
+	r.awaitState(r.topic, n, state)
 	r.expect(statusProblem, "status")
 	r.expect(statusProblem, "promote", "--yes", "--dry-run")
 	r.destination.awaitLogs(r.topic, unchanged, checkIdentical)
 }
-
-func (r *round) anyBroker(s *site) cluster.Server { return s.brokers[r.random.IntN(len(s.brokers))] }
