@@ -168,24 +168,26 @@ func TestNearlyFullDiskDeletesWithoutAConfirmation(t *testing.T) {
 	}
 }
 
-func TestSlowClockDoesNotShortenTheRetentionOfTombstones(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x, b, nowMs := newOutage(t), batch.NewBuilder(batch.Compression{}), time.Now().UnixMilli()
-		b.Add(nowMs, []byte("k"), nil)
-		_, err := x.dirty.AppendLeader(b.AppendTo(nil, 0, 0), 0, storage.AppendOptions{NowMs: nowMs})
-		mustSucceed(t, err)
-		x.dirty.SetHighWatermark(x.dirty.LogEnd())
-		mustSucceed(t, x.dirty.Roll(nowMs))
-		x.leadMs.Store((48 * time.Hour).Milliseconds())
-		x.up.Store(true)
-		time.Sleep(time.Hour)
-		var horizon int64
-		for v, err := range batch.All(storagetest.ReadAll(t, x.dirty, 1<<20)) {
+func TestOneWrongClockDoesNotDecideADeleteHorizon(t *testing.T) {
+	for lead, wantHorizon := range map[time.Duration]bool{5 * time.Minute: true, 48 * time.Hour: false, -48 * time.Hour: false} {
+		synctest.Test(t, func(t *testing.T) {
+			x, b, nowMs := newOutage(t), batch.NewBuilder(batch.Compression{}), time.Now().UnixMilli()
+			b.Add(nowMs, []byte("k"), nil)
+			_, err := x.dirty.AppendLeader(b.AppendTo(nil, 0, 0), 0, storage.AppendOptions{NowMs: nowMs})
 			mustSucceed(t, err)
-			horizon, _ = v.DeleteHorizon()
-		}
-		if want := nowMs + x.dirty.Config().DeleteRetentionMs; horizon < want {
-			t.Errorf("the delete horizon is %d, want at least %d", horizon, want)
-		}
-	})
+			x.dirty.SetHighWatermark(x.dirty.LogEnd())
+			mustSucceed(t, x.dirty.Roll(nowMs))
+			x.leadMs.Store(lead.Milliseconds())
+			x.up.Store(true)
+			time.Sleep(time.Hour)
+			horizon, has := int64(0), false
+			for v, err := range batch.All(storagetest.ReadAll(t, x.dirty, 1<<20)) {
+				mustSucceed(t, err)
+				horizon, has = v.DeleteHorizon()
+			}
+			if earliest := nowMs + x.dirty.Config().DeleteRetentionMs; has != wantHorizon || has && horizon < earliest {
+				t.Errorf("with a lead of %v, the delete horizon is %d (set: %t); the earliest valid one is %d", lead, horizon, has, earliest)
+			}
+		})
+	}
 }

@@ -13,6 +13,13 @@ import (
 	"kvorum/protocol/batch"
 )
 
+const (
+	// maxClockLagMs is the largest uncertainty of the time with which a delete horizon is set. A horizon is permanent, so a later cleaning sets it otherwise.
+	maxClockLagMs = 600_000
+	// maxRetentionMs keeps a delete.retention.ms that means "forever" from overflowing into a horizon in the past.
+	maxRetentionMs = 1 << 62
+)
+
 // Positions of the header fields that change when a batch is rewritten.
 const (
 	lengthAt        = 8
@@ -73,8 +80,8 @@ func (f *Filter) Append(dst []byte, v batch.View) ([]byte, error) {
 		return dst, nil
 	}
 	// Set the delete horizon the first time the cleaner sees a tombstone, or the marker of a transaction that has no records left.
-	if !has && (k.tombstones || discardable && v.Control()) {
-		k.horizon, k.hasHorizon, k.moved = f.NowMs+f.ClockLagMs+f.DeleteRetentionMs, true, true
+	if !has && (k.tombstones || discardable && v.Control()) && f.ClockLagMs <= maxClockLagMs {
+		k.horizon, k.hasHorizon, k.moved = f.NowMs+f.ClockLagMs+min(f.DeleteRetentionMs, maxRetentionMs), true, true
 	}
 	if k.count == v.Count() && !k.moved {
 		return append(dst, v...), nil
