@@ -27,8 +27,8 @@ const (
 
 // clockReports holds the wall clocks and problems of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
 type clockReports struct {
-	// peerMs is the time in the latest Fetch of any other node.
-	peerMs atomic.Int64
+	// peer is the latest report of any other node that has a clock. The event loop reads it in every step.
+	peer atomic.Pointer[clockReport]
 
 	mu     sync.Mutex
 	byNode map[kafka.NodeID]clockReport
@@ -58,6 +58,14 @@ func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now tim
 	if _, known := r.byNode[node]; node >= 0 && (known || len(r.byNode) < maxClockReports) {
 		r.byNode[node] = report
 	}
+}
+
+// peerMs returns a time that another node has recently reported, or 0.
+func (r *clockReports) peerMs(now time.Time) int64 {
+	if report := r.peer.Load(); report != nil && now.Sub(report.received) <= clockReportTimeout {
+		return report.nowMs
+	}
+	return 0
 }
 
 // read returns the current times of the other nodes, and whether any node has fetched recently.

@@ -34,7 +34,7 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 	}
 	c.clocks.record(replica, req, time.Now())
 	if nowMs, ok := protocol.WallClock(req); ok && replica >= 0 && replica != c.cfg.Core.Self {
-		c.clocks.peerMs.Store(nowMs)
+		c.clocks.peer.Store(&clockReport{received: time.Now(), nowMs: nowMs})
 	}
 	deadline := time.Now().Add(min(maxFetchWait, time.Duration(req.MaxWaitMillis)*time.Millisecond))
 	result := kmsg.NewFetchResponseTopicPartition()

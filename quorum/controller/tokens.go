@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"math"
 	"strings"
@@ -217,7 +218,7 @@ func tokenRemoval(t *image.DelegationToken) record.Message {
 func ExpireTokens(in Input) Decision {
 	var d Decision
 	for token := range in.Image.DelegationTokens() {
-		if tokenExpired(token, min(max(in.NowMs, in.PeerWallMs), in.WallMs())) { // A jump of the wall clock counts only if another node agrees.
+		if tokenExpired(token, min(cmp.Or(in.PeerWallMs, in.NowMs), in.WallMs())) { // One wrong clock must not remove a token.
 			d.Records = append(d.Records, tokenRemoval(token))
 		}
 	}

@@ -28,4 +28,9 @@ func TestWallClockDatesChangesButExpiresNothingAlone(t *testing.T) {
 	if d := controller.ExpireTokens(c.core.input(controller.Caller{})); len(d.Records) != 3 {
 		t.Errorf("after a correction that another node confirms, %d tokens are removed, want 3", len(d.Records))
 	}
+	fastSinceStart := c.core.input(controller.Caller{})
+	fastSinceStart.NowMs, fastSinceStart.PeerWallMs = c.now+30*dayMs, c.now-2*dayMs
+	if d := controller.ExpireTokens(fastSinceStart); len(d.Records) > 0 {
+		t.Errorf("a clock that has been fast since the start removes %d tokens", len(d.Records))
+	}
 }
