@@ -123,8 +123,8 @@ func (r *run) play(ctx context.Context, round plan.Round) error {
 	}
 	clock.Sleep(ctx, round.Length.Duration())
 	// A procedure can wait for a cluster that needs an operator.
-	stopAttending := site.Background(ctx, func(ctx context.Context) {
-		for clock.Sleep(ctx, 10*time.Second) {
+	stopAttending := site.Background(ctx, func(attending context.Context) {
+		for clock.Sleep(attending, 10*time.Second) {
 			r.system.Timeline.Note("round", "waits for its steps (converged: %t)", r.converge(ctx) == nil)
 		}
 	})

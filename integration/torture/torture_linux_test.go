@@ -50,8 +50,9 @@ type result struct {
 	Took       time.Duration
 }
 
-// TestTorture runs one fixed seed, unless the variables in docs/internals/torture.md select something else.
+// TestTorture runs a stored plan, or the plan of a seed for a given time. It needs the machine to itself, so it has its own stage in .ci/run.
 func TestTorture(t *testing.T) {
+	testtier.Soak(t, "KVORUM_TORTURE_PLAN", "KVORUM_TORTURE_TIME")
 	testtier.Peers(t)
 	if path := os.Getenv(jobVariable); path != "" {
 		readJSON[job](t, path).perform(t)
@@ -78,17 +79,17 @@ func jobFromEnvironment(t *testing.T) job {
 	if j.Binary == "" {
 		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, lastRelease)
 	}
-	if text := os.Getenv("KVORUM_TORTURE_TIME"); text != "" && os.Getenv("KVORUM_TORTURE_PLAN") == "" {
-		var err error
-		if j.Limit, err = time.ParseDuration(text); err != nil || j.Limit <= 0 {
-			t.Fatalf("invalid time %q: use a duration such as 20m", text)
-		}
-		seed, _ := testseeds.Range(t, 1)
-		j.Plan = plan.Generate(seed, 2*j.Limit, selectedKinds(t))
+	if path := os.Getenv("KVORUM_TORTURE_PLAN"); path != "" {
+		j.Plan = readJSON[plan.Plan](t, path)
 		return j
 	}
-	// The plan of the fixed seed is stored, so that a change to the generator does not change what CI tests.
-	j.Plan = readJSON[plan.Plan](t, cmp.Or(os.Getenv("KVORUM_TORTURE_PLAN"), filepath.Join("testdata", planFile)))
+	text := cmp.Or(os.Getenv("KVORUM_TORTURE_TIME"), "3m")
+	limit, err := time.ParseDuration(text)
+	if err != nil || limit <= 0 {
+		t.Fatalf("invalid time %q: use a duration such as 20m", text)
+	}
+	seed, _ := testseeds.Range(t, 1)
+	j.Plan, j.Limit = plan.Generate(seed, 2*limit, selectedKinds(t)), limit // Rounds can be quicker than the generator expects.
 	return j
 }
 
@@ -119,7 +120,7 @@ func (j job) run(t *testing.T) (result, string) {
 	writeJSON(t, jobFile, j)
 	writeJSON(t, filepath.Join(j.Dir, planFile), j.Plan)
 	t.Logf("follow the run in %s", filepath.Join(j.Dir, "timeline.txt"))
-	interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
+	interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	child := process.Start(t, process.Spec{
 		Name: "the harness", Path: site.Isolation[0], Args: append(site.Isolation[1:], os.Args[0], "-test.run=^TestTorture$", "-test.v"),

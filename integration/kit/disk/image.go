@@ -25,7 +25,7 @@ const (
 
 // unmountScript thaws and unmounts a directory when its standard input is closed. The input also closes if the test binary times out or is killed.
 // A process that waits for a frozen file system cannot be killed, so the thaw must not depend on the test's cleanup functions.
-const unmountScript = `read -r _; mountpoint -q "$1" || exit 0; fsfreeze --unfreeze "$1"; umount --lazy "$1"`
+const unmountScript = `trap '' HUP TERM; read -r _; mountpoint -q "$1" || exit 0; fsfreeze --unfreeze "$1"; umount --lazy "$1"`
 
 // Image is a loop-mounted ext4 file system that holds a node's log directory. A test can freeze or fill it while the node runs.
 type Image struct {

@@ -65,6 +65,13 @@ type RetentionChange struct {
 	inFlight bool
 }
 
+// Retention returns the retention that was last requested.
+func (t *Topic) Retention() Retention {
+	t.model.mu.Lock()
+	defer t.model.mu.Unlock()
+	return t.retentions[len(t.retentions)-1].Retention
+}
+
 // ChangingRetention must be called before the request is sent.
 func (t *Topic) ChangingRetention(to Retention) *RetentionChange {
 	t.model.mu.Lock()

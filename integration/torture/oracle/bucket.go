@@ -4,11 +4,13 @@ package oracle
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -27,8 +29,7 @@ func AuditBucket(ctx context.Context, c *site.Cluster, topics []*workload.Topic)
 		objects, err := c.SegmentObjects(ctx)
 		for _, o := range objects {
 			for _, t := range topics {
-				// An object with the name of a disposable topic can belong to an earlier one.
-				if err == nil && o.Kind == object.LogObject && t.Name == o.Partition.Topic && !t.Disposable {
+				if err == nil && o.Kind == object.LogObject && t.ID == o.Partition.TopicID {
 					err = auditObject(ctx, t, o)
 				}
 			}
@@ -42,7 +43,9 @@ func AuditBucket(ctx context.Context, c *site.Cluster, topics []*workload.Topic)
 
 func auditObject(ctx context.Context, t *workload.Topic, o site.SegmentObject) error {
 	body, err := t.Cluster.Site.Bucket.Get(ctx, o.Key, 0, o.Size)
-	if err != nil {
+	if errors.Is(err, bucket.ErrNotFound) {
+		return nil // Retention has deleted it since the listing.
+	} else if err != nil {
 		return err
 	}
 	defer body.Close()

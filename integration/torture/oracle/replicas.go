@@ -5,9 +5,11 @@
 package oracle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -70,6 +72,8 @@ func (a replicaAudit) retry(ctx context.Context, subject string, attempt func(co
 		check := Unreadable
 		if wrong, ok := errors.AsType[*model.StartError](err); ok {
 			check = wrong.Check
+		} else if errors.Is(err, errDiverged) {
+			check = Diverged
 		}
 		a.cluster.Site.Timeline.Fail(check, "%s of %s: %v", subject, a.cluster.Name, err)
 	}
@@ -77,7 +81,7 @@ func (a replicaAudit) retry(ctx context.Context, subject string, attempt func(co
 
 // againstModel first waits for a new record, which shows that the partition is writable. Reading up to it shows that no earlier transaction hangs.
 func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.Partition) {
-	before, end := p.End(), model.Offset(0)
+	before, end, passed := p.End(), model.Offset(0), map[int32]bool{}
 	a.retry(ctx, p.String(), func(ctx context.Context) error {
 		if end <= before {
 			end = p.End()
@@ -86,6 +90,9 @@ func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.P
 			return fmt.Errorf("no record has been acknowledged after offset %d", before-1)
 		}
 		return EachReplica(ctx, a.client, topic, p.Index, func(r Replica) error {
+			if passed[r.Broker] {
+				return nil
+			}
 			began := time.Now()
 			log, err := r.Read(ctx, end)
 			if err != nil {
@@ -96,26 +103,49 @@ func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.P
 				scan.Records = append(scan.Records, workload.RecordOf(record))
 			}
 			p.Audit(scan, time.Now())
-			return p.CheckStart(log.Start, time.Now())
+			err = p.CheckStart(log.Start, time.Now())
+			passed[r.Broker] = err == nil
+			return err
 		})
 	})
 }
 
-// againstEachOther compares only the offsets that two replicas share, because they compact independently.
 func (a replicaAudit) againstEachOther(ctx context.Context, topic string, partition int32) {
 	a.retry(ctx, fmt.Sprint(topic, "-", partition), func(ctx context.Context) error {
-		seen := map[int64]*kgo.Record{}
-		return EachReplica(ctx, a.client, topic, partition, func(r Replica) error {
-			log, err := r.Read(ctx, 0)
-			for _, record := range log.Records {
-				if other := seen[record.Offset]; other != nil && !(slices.Equal(other.Key, record.Key) && slices.Equal(other.Value, record.Value)) {
-					a.cluster.Site.Timeline.Fail(Diverged, "%s-%d: %s-%d differs at offset %d", topic, partition, a.cluster.Name, r.Broker, record.Offset)
-				}
-				seen[record.Offset] = record
-			}
+		logs := map[int32]Log{}
+		err := EachReplica(ctx, a.client, topic, partition, func(r Replica) (err error) {
+			logs[r.Broker], err = r.Read(ctx, 0)
 			return err
 		})
+		return cmp.Or(err, compareLogs(logs))
 	})
+}
+
+var errDiverged = errors.New("the replicas differ")
+
+// compareLogs allows a replica to lack only tombstones and superseded records, because the replicas compact independently.
+func compareLogs(logs map[int32]Log) error {
+	all, latest := map[int64]*kgo.Record{}, map[string]int64{}
+	for _, log := range logs {
+		for _, r := range log.Records {
+			all[r.Offset], latest[string(r.Key)] = r, max(latest[string(r.Key)], r.Offset)
+		}
+	}
+	for broker, log := range logs {
+		missing := maps.Clone(all)
+		for _, r := range log.Records {
+			if other := all[r.Offset]; !slices.Equal(other.Key, r.Key) || !slices.Equal(other.Value, r.Value) {
+				return fmt.Errorf("%w: broker %d has another record at offset %d", errDiverged, broker, r.Offset)
+			}
+			delete(missing, r.Offset)
+		}
+		for at, r := range missing {
+			if at >= int64(log.Start) && at < int64(log.End) && r.Value != nil && (r.Key == nil || latest[string(r.Key)] == at) {
+				return fmt.Errorf("%w: broker %d lacks offset %d, the last value of the key %.60q", errDiverged, broker, at, r.Key)
+			}
+		}
+	}
+	return nil
 }
 
 // Replica is a partition on one broker. Since Fetch version 11, a follower serves any consumer that asks it.

@@ -29,7 +29,17 @@ func Generate(seed uint64, length time.Duration, kinds []Kind) Plan {
 		SeparateControllers: oneIn(4), FourthBroker: oneIn(2), Racks: oneIn(3), TwoLogDirs: oneIn(3), HostNames: oneIn(2),
 		Tiered: !oneIn(3), Flushed: oneIn(3), Balancer: oneIn(2), Mirror: oneIn(3),
 	}}
-	kinds = filter(kinds, func(k Kind) bool { return k.Needs == nil || k.Needs(p.Layout) })
+	// Some seeds restart no node, because a restart hides a leak. The others omit some destructive kinds, because one fault can hide the next.
+	steady := oneIn(8)
+	kinds = filter(kinds, func(k Kind) bool {
+		if k.Needs != nil && !k.Needs(p.Layout) {
+			return false
+		}
+		if steady {
+			return k.Class == Harmless && !k.Restarts
+		}
+		return k.Class == Harmless || !oneIn(4)
+	})
 	for planned := Seconds(0); planned.Duration() < length; {
 		round := newRound(r, kinds)
 		p.Rounds = append(p.Rounds, round)
@@ -38,11 +48,11 @@ func Generate(seed uint64, length time.Duration, kinds []Kind) Plan {
 	return p
 }
 
-// newRound uses a random half of the kinds. With all kinds in every round, the frequent ones would keep undoing the states that the others build up.
+// newRound uses a random half of the harmless kinds. With all kinds in every round, the frequent ones would keep undoing the states that the others build up.
 func newRound(r *rand.Rand, kinds []Kind) Round {
 	g := roundGenerator{rand: r, victim: r.IntN(nodeChoices), Round: Round{Length: Pick(r, shortRound, shortRound, mediumRound, longRound)}}
-	g.kinds = filter(kinds, func(Kind) bool { return r.IntN(2) == 0 })
-	if r.IntN(5) < 2 {
+	g.kinds = filter(kinds, func(k Kind) bool { return k.Class != Harmless || r.IntN(2) == 0 })
+	if r.IntN(2) == 0 {
 		g.add(Exclusive)
 	} else {
 		for range 1 + r.IntN(4) {

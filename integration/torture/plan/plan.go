@@ -74,6 +74,8 @@ type Kind struct {
 	Weight int
 	// Longest limits Step.For. If it is zero, the step can last for the whole round.
 	Longest Seconds
+	// Restarts is true for a harmless step that ends a server process.
+	Restarts bool
 	// Needs reports whether the step is possible in a layout. If it is nil, the step is always possible.
 	Needs func(Layout) bool
 	// Excludes names the harmless kinds that must not share a round with this exclusive step.

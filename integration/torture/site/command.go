@@ -98,7 +98,7 @@ func (c *Cluster) note(source string, r Result) Result {
 // environment gives each cluster its own profiles, and the bucket's credentials as the only source of cloud credentials.
 func (c *Cluster) environment() []string {
 	return []string{
-		"HOME=" + c.Dir, "XDG_CONFIG_HOME=" + c.Dir, "AWS_EC2_METADATA_DISABLED=true",
+		"HOME=" + c.Dir, "KVORUM_PROFILE=", "XDG_CONFIG_HOME=" + c.Dir, "AWS_EC2_METADATA_DISABLED=true",
 		"AWS_ACCESS_KEY_ID=" + testminio.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + testminio.SecretAccessKey,
 	}
 }

@@ -21,13 +21,14 @@ import (
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
+	"kvorum/internal/clock"
 )
 
 var clusterActions = []kind{
 	{plan.Kind{Name: "reassign", Weight: 6, Longest: 3}, step.reassign},
 	{plan.Kind{Name: "elect", Weight: 3, Longest: 1}, step.elect},
 	{plan.Kind{Name: "move-log-dir", Weight: 4, Longest: 1, Needs: func(l plan.Layout) bool { return l.TwoLogDirs }}, step.moveToOtherDisk},
-	{plan.Kind{Name: "certificate", Weight: 2, Longest: 40}, step.renewCertificate},
+	{plan.Kind{Name: "certificate", Weight: 2, Longest: 1}, step.renewCertificate},
 }
 
 // somePartitions returns up to four partitions of any topics, including internal ones. It returns none if the cluster does not respond.
@@ -90,7 +91,8 @@ func (s step) moveToOtherDisk(ctx context.Context) error {
 	return nil
 }
 
-// renewCertificate ages a certificate until shortly before its expiry, and then renews it. A node that does not reload it soon loses its connections.
+// renewCertificate ages a certificate until shortly before its expiry, and renews it when health warns. A node that does not reload it loses
+// its connections.
 func (s step) renewCertificate(ctx context.Context) error {
 	if !s.renewing.TryLock() {
 		return errSkipped
@@ -100,12 +102,16 @@ func (s step) renewCertificate(ctx context.Context) error {
 	if s.node.Roles != site.Broker && s.oneIn(2) {
 		file, authority = "raft.pem", "raft-ca"
 	}
-	s.shortenValidity(filepath.Join(s.node.Dir, file), filepath.Join(c.Dir, "authorities", authority), s.For.Duration()+age.Day)
+	s.shortenValidity(filepath.Join(s.node.Dir, file), filepath.Join(c.Dir, "authorities", authority), age.Week+age.Day)
 	subject := fmt.Sprintf("%s of %v expires soon", file, s.node)
 	resolved := c.Expect(site.Problem{Description: subject, Warning: "certificate", Node: s.node})
-	err := s.hold(ctx, subject)
+	s.note("%s", subject)
+	waiting, cancel := context.WithTimeout(ctx, age.Week)
+	defer cancel()
+	for clock.Sleep(waiting, 8*time.Second) && !c.Health(waiting).Mentions("certificate") {
+	}
 	resolved()
-	return cmp.Or(err, c.Run(ctx, "tls renew %s", filepath.Base(s.node.Dir)).Err())
+	return c.Run(ctx, "tls renew %s", filepath.Base(s.node.Dir)).Err()
 }
 
 func (s step) shortenValidity(path, authorityPath string, remaining time.Duration) {

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
@@ -26,8 +27,11 @@ import (
 var corruptions = []kind{
 	{plan.Kind{Name: "corrupt", Class: plan.Damaging, Weight: 8, Longest: 1}, step.corruptFiles},
 	{plan.Kind{Name: "corrupt-all", Class: plan.Exclusive, Weight: 3, Longest: 1}, step.corruptEveryReplica},
-	{plan.Kind{Name: "lost-object", Class: plan.Exclusive, Weight: 3, Longest: 1, Needs: tiered}, step.loseObject},
+	{plan.Kind{Name: "lost-object", Class: plan.Exclusive, Weight: 3, Longest: 1, Needs: tiered, Excludes: moveReplicas}, step.loseObjects},
 }
+
+// moveReplicas lists the steps that can elect a replica without the local copy of a remote segment. Only the leader uploads a segment again.
+var moveReplicas = []string{"reassign", "add-broker", "remove-broker"}
 
 var (
 	segmentFile = regexp.MustCompile(`/\d{20}\.log$`)
@@ -46,16 +50,26 @@ var (
 	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
 )
 
-// corruptFiles damages a few files of one family, or all of them. Half of the time, the node keeps running.
+// corruptFiles damages one, a few or all of the files of some families. Sometimes, the node keeps running.
 func (s step) corruptFiles(context.Context) error {
 	n := s.node
 	n.DiskAccess.Lock()
 	defer n.DiskAccess.Unlock()
 	n.Damaged.Store(true)
-	if s.oneIn(2) {
+	if !s.oneIn(3) {
 		defer n.Stop(s.signal())()
 	}
-	family, damage := plan.Pick(s.rand, fileFamilies...), plan.Pick(s.rand, s.flipBit, s.flipBit, s.zeroPage, s.truncate, deleteFile)
+	result := errSkipped
+	for range 1 + s.rand.IntN(3) {
+		if s.corruptFamily(plan.Pick(s.rand, fileFamilies...)) == nil {
+			result = nil
+		}
+	}
+	return result
+}
+
+func (s step) corruptFamily(family *regexp.Regexp) error {
+	n, damage := s.node, plan.Pick(s.rand, s.flipBit, s.flipBit, s.zeroPage, s.truncate, deleteFile, deleteFile)
 	var paths []string
 	n.WalkFiles(func(path string, info fs.FileInfo) {
 		if family.MatchString(path) && !neverDamaged.MatchString(path) && info.Size() > 0 {
@@ -63,7 +77,7 @@ func (s step) corruptFiles(context.Context) error {
 		}
 	})
 	s.rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
-	return s.damage(n, paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths)))], damage)
+	return s.damage(n, paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths), len(paths)))], damage)
 }
 
 // damage changes an open file with the given content. It returns a description, or errSkipped.
@@ -109,12 +123,17 @@ func (s step) flipBit(f *os.File, content []byte) (string, error) {
 	if segmentFile.MatchString(f.Name()) {
 		return s.flipInBatch(func(model.Offset) bool { return true })(f, content)
 	}
-	return s.flipAt(f, content, s.rand.IntN(len(content)))
+	// In a text file, the most dangerous bit is one that leaves a valid, larger number.
+	if numbers := smallLeadingDigit.FindAllIndex(content, -1); len(numbers) > 0 && utf8.Valid(content) && !s.oneIn(4) {
+		position := plan.Pick(s.rand, numbers...)[0]
+		return flipAt(f, content, position, map[byte]int{'1': 3, '2': 2, '3': 2, '4': 1, '5': 1}[content[position]])
+	}
+	return flipAt(f, content, s.rand.IntN(len(content)), s.rand.IntN(8))
 }
 
-// flipAt prefers the low bits, which turn one digit of a text file into another.
-func (s step) flipAt(f *os.File, content []byte, position int) (string, error) {
-	bit := s.rand.IntN(plan.Pick(s.rand, 4, 8))
+var smallLeadingDigit = regexp.MustCompile(`\b[1-5]\d+\b`)
+
+func flipAt(f *os.File, content []byte, position, bit int) (string, error) {
 	_, err := f.WriteAt([]byte{content[position] ^ 1<<bit}, int64(position))
 	return fmt.Sprintf("bit %d of byte %d is flipped", bit, position), err
 }
@@ -139,7 +158,7 @@ func (s step) flipInBatch(eligible func(base model.Offset) bool) damage {
 		if len(positions) == 0 {
 			return "", errSkipped
 		}
-		return s.flipAt(f, content, plan.Pick(s.rand, positions...))
+		return flipAt(f, content, plan.Pick(s.rand, positions...), s.rand.IntN(8))
 	}
 }
 
@@ -183,8 +202,8 @@ func (s step) corruptEveryReplica(context.Context) error {
 	return result
 }
 
-// loseObject deletes an object from the bucket while the brokers still have its records.
-func (s step) loseObject(ctx context.Context) error {
+// loseObjects deletes objects from the bucket while the brokers still have their records.
+func (s step) loseObjects(ctx context.Context) error {
 	t := plan.Pick(s.rand, s.Topics.Where(func(t *workload.Topic) bool { return t.Tiered && !t.Disposable })...)
 	return site.RetryFor(ctx, workload.LocalRetention, func(context.Context) error {
 		objects, err := s.Main.SegmentObjects(ctx)
@@ -196,8 +215,11 @@ func (s step) loseObject(ctx context.Context) error {
 		if len(objects) == 0 {
 			return errSkipped
 		}
-		key := plan.Pick(s.rand, objects...).Key
-		s.note("%s", key)
-		return s.Bucket.Delete(ctx, key)
+		for range 3 {
+			key := plan.Pick(s.rand, objects...).Key
+			s.note("%s", key)
+			s.Must(s.Bucket.Delete(ctx, key))
+		}
+		return nil
 	})
 }

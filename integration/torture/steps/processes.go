@@ -15,8 +15,8 @@ import (
 )
 
 var processFaults = []kind{
-	{plan.Kind{Name: "stop", Weight: 6}, step.stop},
-	{plan.Kind{Name: "stop-many", Weight: 1, Longest: 10}, step.stopMany},
+	{plan.Kind{Name: "stop", Weight: 6, Restarts: true}, step.stop},
+	{plan.Kind{Name: "stop-many", Weight: 1, Longest: 10, Restarts: true}, step.stopMany},
 	{plan.Kind{Name: "pause", Weight: 5}, step.pause},
 	// The guarantee needs a second correct clock, so only the round's damaged node gets a wrong one.
 	{plan.Kind{Name: "clock-step", Class: plan.Damaging, Weight: 2}, step.stepClock},

@@ -21,7 +21,7 @@ import (
 )
 
 var restarts = []kind{
-	{plan.Kind{Name: "rolling-restart", Weight: 1, Longest: 1}, step.rollingRestart},
+	{plan.Kind{Name: "rolling-restart", Weight: 1, Longest: 1, Restarts: true}, step.rollingRestart},
 	{plan.Kind{Name: "downgrade", Class: plan.Exclusive, Weight: 5, Longest: 30, Excludes: needCurrentRelease}, inTurn(step.downgrade)},
 }
 

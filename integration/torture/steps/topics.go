@@ -20,7 +20,7 @@ import (
 )
 
 var topicActions = []kind{
-	{plan.Kind{Name: "retention", Weight: 8, Longest: 1}, onTopic(deletes, step.changeRetention)},
+	{plan.Kind{Name: "retention", Weight: 8, Longest: 1}, step.changeRetentions},
 	{plan.Kind{Name: "topic-config", Weight: 3, Longest: 1}, onTopic(anyTopic, step.changeConfig)},
 	{plan.Kind{Name: "trim", Weight: 4, Longest: 1}, onTopic(deletes, step.trim)},
 	{plan.Kind{Name: "add-partition", Weight: 1, Longest: 1}, onTopic(disposable, step.addPartition)},
@@ -120,8 +120,22 @@ func checkRecurrence(t *workload.Topic, result site.Result) error {
 	return try(result)
 }
 
+func (s step) changeRetentions(ctx context.Context) error {
+	result := errSkipped
+	for range 3 {
+		if onTopic(deletes, step.changeRetention)(s, ctx) == nil {
+			result = nil
+		}
+	}
+	return result
+}
+
+// changeRetention alternates between limited and unlimited retention, so that a node with an outdated config always acts wrongly.
 func (s step) changeRetention(ctx context.Context, t *workload.Topic) error {
-	to := plan.Pick(s.rand, model.Forever, model.Forever, model.Forever, oneDay, oneDay, oneWeek, model.Retention{Ms: model.Unlimited, Bytes: 64 << 10})
+	to := plan.Pick(s.rand, oneDay, oneDay, oneWeek, model.Retention{Ms: model.Unlimited, Bytes: 64 << 10})
+	if t.Model.Retention() != model.Forever {
+		to = model.Forever
+	}
 	change := t.Model.ChangingRetention(to)
 	result := s.Main.Run(ctx, "topic alter-config %s --set retention.ms=%d --set retention.bytes=%d --yes", t.Name, to.Ms, to.Bytes)
 	if result.Status == 0 {
