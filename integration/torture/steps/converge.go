@@ -33,7 +33,7 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 		exportAndDelete(ctx, c, "partitions set-aside")
 	}
 	for _, f := range h.All() {
-		if command := purgeAdvice.FindString(f.Remedy); command != "" {
+		if command := confirmation.FindString(f.Remedy); command != "" {
 			c.Run(ctx, "%s --yes", command)
 		}
 	}
@@ -49,8 +49,8 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 }
 
 var (
-	purgeAdvice = regexp.MustCompile(`topic purge [\w-]{22}`)
-	listedID    = regexp.MustCompile(`"id": "([^"]+)"`)
+	confirmation = regexp.MustCompile(`topic purge [\w-]{22}|mirror resume \S+ --topics \S+ --accept-configs`)
+	listedID     = regexp.MustCompile(`"id": "([^"]+)"`)
 )
 
 // exportAndDelete discards copies that the cluster does not serve. If one held the last copy of an acknowledged record, the audit reports the loss.

@@ -37,7 +37,7 @@ func (s step) addBroker(ctx context.Context) error {
 	return s.fillBroker(ctx, n)
 }
 
-// addNode derives the configs from those of another node, as the manual does.
+// addNode adapts another node's configs, as the manual does.
 func (s step) addNode(ctx context.Context, roles site.Roles) (*site.Node, error) {
 	c, template, flags := s.Main, s.Main.Brokers()[0], ""
 	used, err := filepath.Glob(filepath.Join(c.Dir, "node-*"))

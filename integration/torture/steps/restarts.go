@@ -28,7 +28,7 @@ var restarts = []kind{
 // needCurrentRelease lists the steps whose checks rest on the deletion guarantee, or on a promotion's reset of the producers.
 var needCurrentRelease = []string{"retention", "trim", "mirror-pause", "mirror-outage", "mirror-promote", "mirror-failover"}
 
-// hasTime reports whether a procedure may start, or go on to another node. The rest of the round's time is for completing what has been started.
+// hasTime reports whether a procedure may start, or continue with another node. The rest of the round's time is for completing what has been started.
 func hasTime(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
 	return !limited || time.Until(deadline) > 200*time.Second
