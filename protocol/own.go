@@ -50,6 +50,10 @@ const TagQuorumChanges = 20000
 // IDs of the controllers that UnregisterController can remove, as 4 bytes each.
 const TagRegisteredControllers = 20001
 
+// TagRaftAddress is a tagged field of each node in the DescribeQuorum response. kvorum controllers set it to the voter's Raft address, as host:port,
+// if the voter set has that address.
+const TagRaftAddress = 20011
+
 // TagRebalances is a tagged field that only kvorum brokers recognize; other brokers ignore it. In a DescribeGroups request, it requests the rebalance
 // history, which each group in the response carries as a JSON list under the same tag (package protocol/rebalancelog). In a ListGroups request, it
 // requests the names of the groups that are in a rebalance loop.

@@ -55,6 +55,17 @@ type ReplacePlan struct {
 	lostMetadataLog bool
 }
 
+// Voters returns the quorum as it is after the replacement. The directory must be formatted.
+func (p *ReplacePlan) Voters() []nodedir.Voter {
+	voters := slices.Clone(p.voters)
+	for i := range voters {
+		if voters[i].ID == p.NodeID {
+			voters[i].DirectoryID = p.NewDirectoryID
+		}
+	}
+	return voters
+}
+
 // Plan queries the quorum and inspects the directory. It writes nothing, and it fails if the controller being replaced still responds.
 func (r *Replace) Plan(ctx context.Context) (*ReplacePlan, error) {
 	status, err := r.quorum(ctx)
@@ -168,6 +179,7 @@ func (r *Replace) voters(status *quorum.Status) ([]nodedir.Voter, error) {
 			return nil, fmt.Errorf("the address %q of controller %d has no port: %w", v.Address, v.ID, err)
 		}
 		voter := nodedir.Voter{ID: v.ID, DirectoryID: v.DirectoryID, Host: v.Address[:colon], Port: uint16(port), Listener: r.ListenerName}
+		voter.Raft = v.RaftAddress // This node's config lacks the controllers that were added later.
 		if v.ID == r.NodeID {
 			voter.DirectoryID = kafka.DirectoryID{} // Format generates a new ID
 		}

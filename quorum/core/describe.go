@@ -50,7 +50,9 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 		node.NodeID = int32(v.VoterID)
 		for _, e := range v.Endpoints {
 			if e.Name == voters.RaftListener {
-				continue // only controllers can use the Raft endpoint
+				// Only controllers can use the Raft endpoint, so it is not among the listeners.
+				node.UnknownTags.Set(protocol.TagRaftAddress, []byte(kafka.HostPort(e.Host, e.Port)))
+				continue
 			}
 			l := kmsg.NewDescribeQuorumResponseNodeListener()
 			l.Name, l.Host, l.Port = e.Name, e.Host, e.Port

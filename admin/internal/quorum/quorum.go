@@ -61,6 +61,8 @@ type Replica struct {
 	LastFetchMs  int64             `json:"last_fetch_ms"`  // Unix milliseconds, or -1 for never
 	CaughtUpMs   int64             `json:"last_caught_up_ms"`
 	Address      string            `json:"address,omitempty"`
+	// RaftAddress is known for the voters of a kvorum quorum that has been changed.
+	RaftAddress string `json:"-"`
 }
 
 // Healthy returns an error if no controller is active or if any voter is lagging. Each lagging voter reduces the number of failures that the quorum
@@ -131,7 +133,18 @@ func Describe(ctx context.Context, a conn.Access) (*Status, error) {
 		}
 	})
 	FillStatus(status, &resp.Topics[0].Partitions[0], addresses, time.Now())
+	status.setRaftAddresses(resp.Nodes)
 	return status, nil
+}
+
+func (s *Status) setRaftAddresses(nodes []kmsg.DescribeQuorumResponseNode) {
+	for _, n := range nodes {
+		n.UnknownTags.Each(func(tag uint32, value []byte) {
+			if i := s.voter(kafka.NodeID(n.NodeID)); i >= 0 && tag == protocol.TagRaftAddress {
+				s.Voters[i].RaftAddress = string(value)
+			}
+		})
+	}
 }
 
 // FillStatus sets the status from a response that was received at now. It converts timestamps from the active controller's clock to the local clock, using

@@ -366,3 +366,38 @@ func (s *operator) replace(n *cluster.Node, before quorumStatus) string {
 	s.expectFailure([]string{"already"}, command...)
 	return plan.New
 }
+
+// TestReplaceAfterTheQuorumHasGrown replaces a controller whose config lacks the active controller, on an empty disk and on a reformatted one.
+func TestReplaceAfterTheQuorumHasGrown(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	s := startQuorum(ctx, t, 3, "")
+	first, lost := s.status(1), s.node(0)
+	added := s.join(0) // The lowest ID is the first to start an election.
+	must := func(args ...string) {
+		t.Helper()
+		if out, code := s.run(args...); code != 0 {
+			t.Fatalf("%v: exit status %d\n%s", args, code, out)
+		}
+	}
+	must(s.changeCommand("add", added.ID)...)
+	for _, reformatted := range []bool{false, true} {
+		s.WaitUntil("the added controller is active", func() bool {
+			s.healthy()
+			active := s.node(s.Quorum.Active(ctx, t))
+			if active != added {
+				active.Kill()
+				cluster.StartReady(ctx, t, active)
+			}
+			return active == added
+		})
+		lost.Kill()
+		if s.loseDisk(lost); reformatted {
+			s.refuseReformatted(lost, first)
+		}
+		must("storage", "replace-controller", "-c", lost.PropertiesFile())
+		cluster.StartReady(ctx, t, lost)
+		s.healthy()
+	}
+}

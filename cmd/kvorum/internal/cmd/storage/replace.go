@@ -99,7 +99,7 @@ func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
 		if err := replace.Format(plan); err != nil {
 			return err
 		}
-		if err := joinQuorum(ctx, cfg); err != nil {
+		if err := joinQuorum(ctx, cfg, plan.Voters()); err != nil {
 			return err
 		}
 		plan.Replaced = true
@@ -165,7 +165,7 @@ func checkNotMember(cfg *config.Node) error {
 }
 
 // joinQuorum asks the running controllers to add the formatted directory to the quorum.
-func joinQuorum(ctx context.Context, cfg *config.Node) (err error) {
+func joinQuorum(ctx context.Context, cfg *config.Node, voters []nodedir.Voter) (err error) {
 	logger, err := cli.NewLogger(os.Stderr, "warn", cli.TextLogs)
 	if err != nil {
 		return err
@@ -174,6 +174,7 @@ func joinQuorum(ctx context.Context, cfg *config.Node) (err error) {
 	if err != nil {
 		return err
 	}
+	identity.Voters = voters // A directory that was already formatted can lack the active controller.
 	raftConfig, err := node.RaftConfig(cfg, meta, identity, logger)
 	if err != nil {
 		return err
