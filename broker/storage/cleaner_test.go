@@ -364,16 +364,16 @@ func TestDirtyRange(t *testing.T) {
 		want    DirtyRange
 		due     bool
 	}{
-		"all":                          {nil, 4, -1, DirtyRange{0, 4, 0, 4 * size, false}, true},
-		"half dirty, at the threshold": {nil, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, false}, false},
-		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, false},
+		"all":                          {nil, 4, -1, DirtyRange{0, 4, 0, 4 * size, 0, false}, true},
+		"half dirty, at the threshold": {nil, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, false}, false},
+		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, false},
 			true},
-		"nothing is committed":                 {nil, 0, -1, DirtyRange{0, 0, 0, 0, false}, false},
-		"partly committed":                     {nil, 3, -1, DirtyRange{0, 3, 0, 3 * size, false}, true},
-		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, DirtyRange{0, 2, 0, 2 * size, false}, true},
-		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, true}, true},
-		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, DirtyRange{4, 4, 4 * size, 0, false}, false},
-		"checkpoint beyond the log end":        {nil, 4, 99, DirtyRange{0, 4, 0, 4 * size, false}, true},
+		"nothing is committed":                 {nil, 0, -1, DirtyRange{0, 0, 0, 0, 0, false}, false},
+		"partly committed":                     {nil, 3, -1, DirtyRange{0, 3, 0, 3 * size, 0, false}, true},
+		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, DirtyRange{0, 2, 0, 2 * size, 0, false}, true},
+		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, true}, true},
+		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, DirtyRange{4, 4, 4 * size, 0, 0, false}, false},
+		"checkpoint beyond the log end":        {nil, 4, 99, DirtyRange{0, 4, 0, 4 * size, 0, false}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := config
