@@ -22,6 +22,7 @@ func (n Note) Append(dst []byte) []byte {
 		int64(n.Start), int64(n.Requested.Offset), int64(n.Requested.Epoch), int64(n.Expired.Offset), int64(n.Expired.Epoch),
 		n.Basis.Ms, n.Basis.Bytes, flag(n.Basis.Delete), flag(n.Agreed), int64(n.Settled), int64(n.Inherited), int64(n.LateEpochStart),
 		int64(n.Purge.End), int64(n.Purge.ID), n.Defaults.Ms, n.Defaults.Bytes, flag(n.Defaults.Delete), int64(n.Retains),
+		int64(n.Compaction.End), int64(n.Compaction.Epoch), int64(n.Compaction.LossEnd), int64(n.Compaction.LossID),
 	} {
 		dst = binary.AppendVarint(dst, field)
 	}
@@ -44,7 +45,8 @@ func ParseNote(src []byte) (Note, error) {
 		Settled: kafka.Offset(next()), Inherited: kafka.Offset(next()), LateEpochStart: kafka.Offset(next()),
 		Purge: Purge{kafka.Offset(next()), uint64(next())},
 	}, Defaults: defaults(), Retains: kafka.Offset(next())}
-	lowest := min(n.Requested.Offset, n.Expired.Offset, n.Settled, n.Inherited, n.LateEpochStart, n.Purge.End, n.Retains)
+	n.Compaction = Compaction{kafka.Offset(next()), kafka.LeaderEpoch(next()), kafka.Offset(next()), uint32(next())}
+	lowest := min(n.Requested.Offset, n.Expired.Offset, n.Settled, n.Inherited, n.LateEpochStart, n.Purge.End, n.Retains, n.Compaction.End, n.Compaction.LossEnd)
 	if truncated || lowest < 0 || max(n.Proven(), n.Inherited) > n.Start {
 		return Note{}, ErrMalformed
 	}

@@ -34,6 +34,7 @@ type State struct {
 	// below that offset.
 	LateEpochStart kafka.Offset
 	Purge          Purge
+	Compaction     Compaction
 }
 
 // Deleted returns the offset below which the records are known to have been rightly deleted.

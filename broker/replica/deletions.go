@@ -97,6 +97,10 @@ func (p *Partition) settleStart() {
 // ApplyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
 // start offset advances.
 func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
+	var source deletion.Compaction
+	if d.Note != nil {
+		source = d.Note.Compaction
+	}
 	var err error
 	if d.InheritPurge {
 		err = l.InheritPurge(d.Note.Purge)
@@ -108,7 +112,9 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	case d.Truncate:
 		err = l.TruncateTo(d.To)
 	case d.Append:
-		err = appendTo(l, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
+		err = appendFrom(l, source, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
+	default:
+		err = l.InheritCompaction(source, nil, d.HighWatermark)
 	}
 	if err != nil {
 		return err

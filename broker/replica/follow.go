@@ -123,11 +123,23 @@ func (p *Partition) do(d core.LogChange, records []byte) error {
 		p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)
 	})
 	if d.Rebuild {
-		p.owner.logger.Warn("follower may have missed tombstones or transaction markers, rebuilding it", "partition", p.name, "log_end", before,
-			"purged_to", d.Note.Purge.End)
+		if l.DeletionNote().Overcompacted() || d.Note == nil {
+			p.owner.logger.Warn("follower was compacted beyond a truncation, rebuilding it", "partition", p.name, "log_end", before)
+		} else {
+			p.owner.logger.Warn("follower may have missed tombstones or transaction markers, rebuilding it", "partition", p.name, "log_end", before,
+				"purged_to", d.Note.Purge.End)
+		}
 		p.owner.dirs.MarkRepairNeeded()
 	}
 	return err
+}
+
+// appendFrom is appendTo for the records of a log that may have been compacted.
+func appendFrom(l *storage.Log, source deletion.Compaction, records []byte, committed kafka.Offset, nowMs int64) error {
+	if err := l.InheritCompaction(source, records, committed); err != nil {
+		return err
+	}
+	return appendTo(l, records, committed, nowMs)
 }
 
 // appendTo appends batches fetched from a leader. The first batch may start before the start of an empty log, if the leader's log start offset is
@@ -142,6 +154,9 @@ func appendTo(l *storage.Log, records []byte, committed kafka.Offset, nowMs int6
 	err = l.TruncateFullyAndStartAt(v.BaseOffset())
 	if err == nil {
 		err = l.InheritPurge(own.Purge)
+	}
+	if err == nil {
+		err = l.InheritCompaction(own.Compaction, records, committed)
 	}
 	if err == nil {
 		err = appendBatches(l, records, committed, nowMs)

@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// A replica is incomplete if it lacks a prefix that another replica retains, or if it may have missed a purge. It is repaired with
+// A replica is incomplete if it lacks a prefix that another replica retains, may have missed a purge, or is overcompacted. It is repaired with
 // a copy of the leader's log. A leader that lacks a prefix must first become a follower.
 
 // stale reports whether this follower waits for a rebuild.
@@ -20,6 +20,19 @@ func (p *Partition) stale() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.follower != nil && p.follower.Stale()
+}
+
+// overcompacted reports whether this follower waits for a rebuild, and may lack values that its leader has.
+func (p *Partition) overcompacted() bool {
+	l := p.Log()
+	return l != nil && l.DeletionNote().Overcompacted() && p.stale()
+}
+
+// leaveISRIfOvercompacted makes the replica ineligible until it has been rebuilt. Its log may end where the leader's does, so it need not fall out of sync.
+func (p *Partition) leaveISRIfOvercompacted() {
+	if p.overcompacted() && !p.owner.unconfirmed.Load() {
+		_ = p.resign("follower may lack compacted values, leaving the ISR until it is rebuilt") // An old metadata.version does not prevent the rebuild.
+	}
 }
 
 // missesPrefix reports whether another replica retains records that this replica must fetch again.
@@ -104,7 +117,7 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 	}
 	rebuilding := problem.Problem{
 		Kind: problem.ReplicaRebuilding, Warning: true,
-		Summary: fmt.Sprintf("broker %d is rebuilding replicas, because compaction has removed tombstones or transaction markers that they never fetched", ps.self),
+		Summary: fmt.Sprintf("broker %d is rebuilding replicas, because compaction has removed tombstones, transaction markers or values that they need", ps.self),
 		Impact:  "the replicas are out of sync until they have copied the leader's log",
 		Remedy:  "wait; if this persists, make sure that the broker has disk space for a second copy of the partition, and check its log",
 	}

@@ -76,6 +76,7 @@ func (r *repairs) repairAll(ctx context.Context) {
 	hosted := r.ps.Hosted()
 	for _, p := range hosted {
 		p.skipRemotePrefix() // A broker that has just started could not do this before its metadata was confirmed.
+		p.leaveISRIfOvercompacted()
 	}
 	for _, p := range hosted {
 		if ctx.Err() == nil {
@@ -120,7 +121,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 			return
 		}
 	case a.Stale:
-		subject = "a replica that may have missed tombstones"
+		subject = "a replica that may have missed tombstones or values"
 	case a.OnlyLacksPrefix():
 		subject, err = "a replica that lacks its earliest records", p.checkLeaderHasPrefix(ctx, a.Leader)
 	case a.Corrupt || a.Closed:

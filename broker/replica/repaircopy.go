@@ -160,7 +160,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	if d.Rebuild {
-		c.ps.logger.Info("leader has purged tombstones that the repair copy lacks, restarting the copy", "partition", c.p.name)
+		c.ps.logger.Info("repair copy has missed tombstones or was compacted beyond a truncation, restarting the copy", "partition", c.p.name)
 		c.committed = false
 		c.follower.Rebuilt()
 		return 0, c.log.TruncateFullyAndStartAt(0)
@@ -318,10 +318,17 @@ func (c *repairCopy) swap() (bool, error) {
 	return err == nil, err
 }
 
-// preservePrefix sets the log aside if the copy lacks its earliest records. A swap can fail many times, so later attempts reuse the result.
+// preservePrefix sets the log aside if the copy lacks its earliest records, or if the log is overcompacted. A swap can fail many times, so
+// later attempts reuse the result.
 func (c *repairCopy) preservePrefix() error {
 	l := c.p.Log()
 	from, discards, err := ReconcileStarts(c.log, l)
+	if discards == core.Uncommitted && l.DeletionNote().Overcompacted() {
+		// The leader may lack other values than this log does. Apache Kafka and earlier releases would not report that.
+		if from, discards = l.LocalStart(), core.PossiblyCommitted; c.log.DeletionNote().Overcompacted() {
+			discards = core.Committed
+		}
+	}
 	if err != nil || discards == core.Uncommitted {
 		return err
 	}
@@ -399,7 +406,7 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 		if err != nil || len(records) == 0 {
 			return false, err
 		}
-		if err := appendTo(replacement, records, l.HighWatermark(), nowMs); err != nil {
+		if err := appendFrom(replacement, l.DeletionNote().Compaction, records, l.HighWatermark(), nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)

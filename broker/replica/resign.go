@@ -119,7 +119,7 @@ func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
 	}
 	dir, ok := ps.dirs.DirectoryOf(p.name)
 	defective := p.missesPrefix() || p.needsCopy()
-	repaired := !ps.dirs.Repairing(p.name) && !defective && !p.awaitsPrefixHolder(state.ISR)
+	repaired := !ps.dirs.Repairing(p.name) && !defective && !p.overcompacted() && !p.awaitsPrefixHolder(state.ISR)
 	if ok && (state.Leader == kafka.NoLeader || repaired || repairFailed && defective && p.CheckOnline() == nil) {
 		p.resignedAt = 0
 		ps.dirAssignments.assign(p, dir)

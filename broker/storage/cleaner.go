@@ -115,7 +115,8 @@ type cleaning struct {
 	o           CleanerOptions
 	out         []byte // write buffer
 	throttle    Throttle
-	truncations int64 // Log.truncations at the start of the round
+	truncations int64        // Log.truncations at the start of the round
+	end         kafka.Offset // end of the offset map, or 0 for a shortening
 }
 
 // Compact compacts the log up to the end of a dirty range (Cleaner.doClean). For each key it keeps the last record, at its original offset. It returns
@@ -147,6 +148,7 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 		return 0, nil, fmt.Errorf("compact log %s at offset %d: the keys of one batch do not fit in %d bytes; increase log.cleaner.dedupe.buffer.size",
 			c.l.options.Partition, end, c.o.share())
 	}
+	c.end = end
 	var replaced []string
 	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs, End: c.r.End, Active: c.producers()}
 	f.Transactions, f.ClockLagMs = compaction.NewTransactions(), c.r.ClockLagMs
@@ -418,8 +420,8 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	return paths, nil
 }
 
-// beginPurge durably records a purge before the swap can take effect. Without a purge it only stores the current state, because a log that has none is
-// taken to have purged everything that it has compacted. l.flushing must be held.
+// beginPurge durably records a purge and the end of the compaction before the swap can take effect. It stores the state even without a purge,
+// because a log that has none is taken to have purged everything that it has compacted. l.flushing must be held.
 func (c *cleaning) beginPurge(end kafka.Offset) error {
 	l := c.l
 	l.appending.Lock()
@@ -437,7 +439,9 @@ func (c *cleaning) beginPurge(end kafka.Offset) error {
 	case purge.ID == 0:
 		purge = purge.Complete(0, l.purgeSalt(c.nowMs))
 	}
-	err := l.setPurge(purge)
+	s := l.deletionState()
+	s.Purge, s.Compaction = purge, s.Compaction.Extend(c.end, l.EpochAt(c.end-1))
+	err := l.setDeletions(s)
 	if vfs.SyncFailed(err) {
 		return l.fail(err)
 	}

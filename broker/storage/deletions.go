@@ -224,6 +224,11 @@ func (l *Log) InheritPurge(p deletion.Purge) error {
 func (l *Log) setPurge(p deletion.Purge) error {
 	s := l.deletionState()
 	s.Purge = p
+	return l.setDeletions(s)
+}
+
+// setDeletions durably replaces the state with one that has the same log start offset. l.appending must be held.
+func (l *Log) setDeletions(s deletion.State) error {
 	l.deletions.state.Store(&s)
 	if err := l.saveDeletions(s); err != nil {
 		return err
@@ -312,6 +317,7 @@ func (l *Log) lowerDeletions(end kafka.Offset) error {
 	l.forgetClaim()
 	old := l.deletionState()
 	next := old.Truncate(end)
+	next.Compaction = old.Compaction.Truncate(old.Start, end, l.purgeSalt(l.options.NowMs))
 	if next == old {
 		return nil
 	}
@@ -336,7 +342,9 @@ func (l *Log) storeLoweredStart(oldStart, start kafka.Offset) error {
 		return nil
 	}
 	l.deletions.gap.Store(uint32(deletion.NoGap))
-	return l.storeDeletions(l.deletionState().Truncate(start))
+	s := l.deletionState().Truncate(start)
+	s.Compaction = deletion.Compaction{}
+	return l.storeDeletions(s)
 }
 
 // TopicConfirmed reports whether ConfirmTopic has been called. Until then, the log's config must not delete anything.

@@ -105,6 +105,7 @@ func (l *Log) adoptDeletions() error {
 	s := l.deletionState()
 	if l.deletions.file.name == "" {
 		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
+		s.Compaction = s.Compaction.Extend(s.Purge.End, l.EpochAt(s.Purge.End-1))
 	}
 	if s.Purge.End > 0 && s.Purge.ID == 0 { // A crash may also have interrupted a purge.
 		s.Purge = s.Purge.Complete(0, l.purgeSalt(l.options.NowMs))

@@ -15,10 +15,12 @@ type Follower struct {
 	epoch kafka.LeaderEpoch
 	// stopped is true if the leader knows a newer epoch. Nothing is fetched until the image also has a newer epoch.
 	stopped bool
-	// stale is true if the log may have missed a purge of this epoch's leader. Nothing is appended until the log has been replaced. The
+	// stale is true if the log may have missed a purge of this epoch's leader, or is overcompacted. Nothing is appended until the log has been replaced. The
 	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
+	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note.
+	leaderLoss uint32
 	// committed is the high watermark in the leader's latest response, which arrived at committedMs.
 	committed   kafka.Offset
 	committedMs int64
@@ -108,10 +110,15 @@ type FetchRequest struct {
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
 	f.reach(at.End)
 	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
-	if at.Note.FollowerSends(f.leader) {
+	if at.Note.FollowerSends(f.leader) || f.lacksValues(at) {
 		q.Note, q.Noted = at.Note, true
 	}
 	return q, !f.stopped
+}
+
+// lacksValues reports whether the log is overcompacted, and is not known to share that loss with the leader.
+func (f *Follower) lacksValues(at Position) bool {
+	return at.Note.Overcompacted() && at.Note.Compaction.LossID != f.leaderLoss
 }
 
 // FetchResponse is the leader's response to a fetch request.
@@ -191,18 +198,23 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 		// The leader cannot tell whether these records have diverged either. This replica lacks a later, committed batch, so no election relies on them.
 		return f.truncate(at.HighWatermark, at), true
 	default:
-		return f.follow(a, at), true
+		return f.follow(requested, a, at), true
 	}
 }
 
 // follow handles a response at an offset where the two logs match.
-func (f *Follower) follow(a FetchResponse, at Position) LogChange {
+func (f *Follower) follow(requested FetchRequest, a FetchResponse, at Position) LogChange {
 	f.leader, f.committed, f.committedMs = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark, a.ReceivedMs
 	f.reach(at.End)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue
 	if a.Note != nil {
 		next = at.Note.Purge.Follow(a.Note.Purge, at.End, at.Empty)
+		f.leaderLoss = a.Note.Compaction.LossID
+	}
+	// A copy fetches only committed records, and the leader may need this follower to commit the affected ones.
+	if requested.Noted && f.lacksValues(at) && a.HighWatermark >= min(at.Note.Compaction.LossEnd, at.End) {
+		next = deletion.Rebuild
 	}
 	switch next {
 	case deletion.Refetch:

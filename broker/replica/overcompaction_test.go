@@ -1,0 +1,120 @@
+package replica
+
+import (
+	"context"
+	"testing"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/record"
+	"kvorum/protocol/batch"
+)
+
+// compactUncheckpointed compacts a log without a cleaner checkpoint, as an interrupted cleaning does. All records have one key, so only the last one survives.
+func compactUncheckpointed(t *testing.T, l *storage.Log) {
+	t.Helper()
+	r, err := l.DirtyRange(kafka.NoOffset, 2000)
+	must(t, err)
+	end, _, err := l.Compact(t.Context(), r, storage.CleanerOptions{KeyMemory: 1 << 16}, func(context.Context, int) error { return nil }, 2000)
+	if err != nil || end <= 70 {
+		t.Fatalf("compacted to offset %d: %v", end, err)
+	}
+}
+
+// newKeyedPair returns a pair with 150 committed records. Offset 60 has a key of its own, and survives compaction.
+func newKeyedPair(t *testing.T) *pair {
+	w := newPair(t)
+	w.publish(topicConfig("orders", "internal.segment.bytes", "600"))
+	b := batch.NewBuilder(batch.Compression{})
+	b.Add(1000, []byte("unique"), []byte("value"))
+	in := []ProducePartition{{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0)}}
+	must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: 1000}, in, nil)[0].Err)
+	w.leader.mustProduce("orders", 9)
+	for range 8 {
+		w.leader.mustProduce("orders", 10)
+	}
+	w.third(150)
+	w.sync(t)
+	return w
+}
+
+func (w *pair) truncateLeader(t *testing.T, to kafka.Offset) {
+	t.Helper()
+	change := isr("orders", 0, other, self).(*record.PartitionChangeRecord)
+	change.Leader = other
+	w.publish(change)
+	p := w.leader.led("orders")
+	epoch, _ := p.LeaderEpoch()
+	must(t, p.TruncateMirrored(to, epoch))
+	w.sync(t)
+}
+
+func TestFollowerThatCompactedBeyondATruncationIsRebuilt(t *testing.T) {
+	w := newKeyedPair(t)
+	compactUncheckpointed(t, w.replica(t).Log())
+	w.truncateLeader(t, 61)
+	w.restart(t, false)
+	w.sync(t)
+	w.repairs.repairAll(t.Context())
+	w.sync(t)
+	if p, want := w.replica(t), w.leader.led("orders").Log().Size(); p.Log().Size() != want || p.stale() {
+		t.Errorf("the follower has %d of %d bytes, stale: %t", p.Log().Size(), want, p.stale())
+	}
+}
+
+func TestTruncationAboveTheCompactionCausesNoRebuild(t *testing.T) {
+	w := newKeyedPair(t)
+	w.leader.mustProduce("orders", 10)
+	w.sync(t)
+	compactUncheckpointed(t, w.replica(t).Log())
+	if w.truncateLeader(t, 150); w.replica(t).stale() {
+		t.Error("the follower waits for a rebuild")
+	}
+}
+
+func TestRebuildFromAnOvercompactedLeaderHappensOnceAndKeepsTheOldLog(t *testing.T) {
+	w := newKeyedPair(t)
+	compactUncheckpointed(t, w.replica(t).Log())
+	compactUncheckpointed(t, w.leader.led("orders").Log())
+	w.truncateLeader(t, 61)
+	w.repairs.repairAll(t.Context())
+	w.restart(t, false)
+	if w.sync(t); w.replica(t).stale() || !w.replica(t).Log().DeletionNote().Overcompacted() {
+		t.Error("the copy does not share the leader's loss")
+	}
+	for _, a := range w.follower.ps.truncationGuard.List() {
+		if a.Committed && a.EndOffset == 61 {
+			return
+		}
+	}
+	t.Error("the old log was not set aside")
+}
+
+func TestCopyOfACompactedLogReliesOnTheSameRecords(t *testing.T) {
+	for name, test := range map[string]struct {
+		epoch                 kafka.LeaderEpoch
+		committed, truncateTo kafka.Offset
+		want                  bool
+	}{
+		"the next leader has the records":   {0, 100, 80, false},
+		"the next leader has fewer records": {0, 80, 80, true},
+		"the next leader has other records": {1, 100, 80, true},
+		"the copy is truncated":             {0, 100, 70, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newPair(t).replica(t).Log()
+			at := func(base kafka.Offset, epoch kafka.LeaderEpoch) []byte {
+				b := batch.NewBuilder(batch.Compression{})
+				b.Add(1000, []byte("key"), []byte("value"))
+				return b.AppendTo(nil, base, epoch)
+			}
+			must(t, appendFrom(l, deletion.Compaction{End: 100}, at(69, 0), 100, 1000))
+			must(t, appendFrom(l, deletion.Compaction{}, at(79, test.epoch), test.committed, 1000))
+			must(t, l.TruncateTo(test.truncateTo))
+			if got := l.DeletionNote().Overcompacted(); got != test.want {
+				t.Errorf("overcompacted: %t", got)
+			}
+		})
+	}
+}
