@@ -49,13 +49,16 @@ func (h Health) Err() error {
 	return errors.New(h.String())
 }
 
-// String returns one line for each problem and warning.
+// String returns one line for each problem and warning. It omits the rebalance loops that the workloads cause on purpose.
 func (h Health) String() string {
 	lines := []string{"not healthy"}
 	if h.Healthy {
 		lines[0] = "healthy"
 	}
 	for i, f := range h.All() {
+		if strings.HasSuffix(f.Problem, "is rebalancing repeatedly") {
+			continue
+		}
 		line := fmt.Sprintf("%.300s", f.Problem)
 		if i >= len(h.Findings) {
 			line = "warning: " + line

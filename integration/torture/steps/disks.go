@@ -94,10 +94,23 @@ func (s step) restoreOldCopy(ctx context.Context) error {
 	onStoppedDisks(func(d site.Disk, saved string) { s.Must(CopyFiles(d.Dir, saved)) })
 	defer onStoppedDisks(func(d site.Disk, saved string) {
 		s.node.Damaged.Store(true)
+		// The manual forbids the use of a metadata log from before a repair, which replaces the controller. Converge adds the node to the quorum again.
+		if identityOf(d.Dir) != identityOf(saved) {
+			s.Must(os.RemoveAll(filepath.Join(saved, site.MetadataDir)))
+		}
 		s.Must(d.Erase())
 		s.Must(CopyFiles(saved, d.Dir))
 	})
 	return s.hold(ctx, s.node)
+}
+
+// identityOf returns what identifies the controller of a log directory in the quorum, if there is one.
+func identityOf(dir string) string {
+	text, err := os.ReadFile(filepath.Join(dir, site.MetadataDir, "kvorum.node"))
+	if err != nil {
+		return ""
+	}
+	return string(text)
 }
 
 // CopyFiles copies the content of a directory with its modification times, and flushes the copy.
