@@ -61,7 +61,7 @@ type Replica struct {
 	LastFetchMs  int64             `json:"last_fetch_ms"`  // Unix milliseconds, or -1 for never
 	CaughtUpMs   int64             `json:"last_caught_up_ms"`
 	Address      string            `json:"address,omitempty"`
-	// RaftAddress is known for the voters of a kvorum quorum that has been changed.
+	// RaftAddress is known if the controllers run kvorum, and their voter set has been changed.
 	RaftAddress string `json:"-"`
 }
 
