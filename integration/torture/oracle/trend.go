@@ -3,8 +3,9 @@
 package oracle
 
 import (
+	"cmp"
 	"fmt"
-	"math"
+	"slices"
 	"time"
 
 	"kvorum/integration/torture/age"
@@ -27,21 +28,18 @@ type sample struct {
 	value float64
 }
 
-// levelsOff compares the lowest value of the last quarter with the highest one of the first half, so that peaks during faults do not count as growth.
+// levelsOff compares a low value of the last quarter with the highest one of the first half. Peaks during faults then do not count as growth, and an
+// erased disk does not hide it.
 func (t *trend) levelsOff() error {
 	n := len(t.samples)
 	if n < 8 || t.samples[n-1].at-t.samples[0].at < shortestTrend {
 		return nil
 	}
-	early, late := 0.0, math.Inf(1)
-	for _, s := range t.samples[:n/2] {
-		early = max(early, s.value)
-	}
-	for _, s := range t.samples[n*3/4:] {
-		late = min(late, s.value)
-	}
+	byValue := func(a, b sample) int { return cmp.Compare(a.value, b.value) }
+	last := slices.SortedFunc(slices.Values(t.samples[n*3/4:]), byValue)
+	early, late := slices.MaxFunc(t.samples[:n/2], byValue).value, last[len(last)/3].value
 	if late > early*growthFactor+t.slack {
-		return fmt.Errorf("at most %.0f in the first half of the samples, and at least %.0f in the last quarter", early, late)
+		return fmt.Errorf("at most %.0f in the first half of the samples, and at least %.0f in most of the last quarter", early, late)
 	}
 	return nil
 }

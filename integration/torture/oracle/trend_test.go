@@ -12,10 +12,11 @@ func TestOnlyLastingGrowthFails(t *testing.T) {
 		atMinute func(int) int
 		grows    bool
 	}{
-		"constant":   {func(int) int { return 1000 }, false},
-		"warming up": {func(m int) int { return 100 * min(m, 8) }, false},
-		"late peaks": {func(m int) int { return 100 + 100*m*(m%2) }, false},
-		"leak":       {func(m int) int { return 100 + 100*m }, true},
+		"constant":                 {func(int) int { return 1000 }, false},
+		"warming up":               {func(m int) int { return 100 * min(m, 8) }, false},
+		"late peaks":               {func(m int) int { return 100 + 100*m*(m%2) }, false},
+		"leak, and an erased disk": {func(m int) int { return 100 * m * min(1, m%17) }, true},
+		"leak":                     {func(m int) int { return 100 + 100*m }, true},
 	} {
 		series := trend{slack: 50}
 		for m := range 20 {

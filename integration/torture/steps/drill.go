@@ -33,7 +33,7 @@ func (s step) restoreDrill(ctx context.Context) error {
 			ends[p] = p.End()
 		}
 	}
-	if err := poll(ctx, func() error { return s.backupReaches(ctx, ends) }); err != nil {
+	if err := site.Retry(ctx, func() error { return s.backupReaches(ctx, ends) }); err != nil {
 		return err
 	}
 	drill, err := s.restoreCluster(ctx)
@@ -96,7 +96,7 @@ func (s step) backupReaches(ctx context.Context, ends map[*model.Partition]model
 
 // restoreCluster starts over with a new prefix if a node fails, because the source can delete the backup that the stored plan refers to.
 func (s step) restoreCluster(ctx context.Context) (drill *site.Cluster, err error) {
-	err = poll(ctx, func() error {
+	err = site.Retry(ctx, func() error {
 		if err := s.backupReaches(ctx, nil); err != nil {
 			return err
 		}
@@ -125,7 +125,7 @@ func (s step) checkRestored(ctx context.Context, drill *site.Cluster, t *workloa
 	producer, source := drill.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner())), s.Main.NewClient()
 	defer producer.Close()
 	defer source.Close()
-	return poll(ctx, func() error {
+	return site.Retry(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, age.Day/2)
 		defer cancel()
 		last, err := producer.ProduceSync(ctx, &kgo.Record{Topic: t.Name, Partition: p.Index, Key: []byte(drill.Name), Value: []byte("end")}).First()

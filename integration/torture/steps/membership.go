@@ -79,7 +79,7 @@ func joinNodes(nodes []*site.Node, text func(*site.Node) string) string {
 }
 
 func (s step) fillBroker(ctx context.Context, n *site.Node) error {
-	err := poll(ctx, func() error {
+	err := site.Retry(ctx, func() error {
 		if h := s.Main.Health(ctx); !slices.Contains(h.Brokers, n.ID) {
 			return fmt.Errorf("%v has not registered: %v", n, h)
 		}
@@ -112,7 +112,7 @@ func (s step) removeBroker(ctx context.Context) error {
 	}
 	// Until the broker is unregistered, other steps can assign replicas to it again, and it must run to hand them over.
 	start := func() {}
-	return poll(ctx, func() error {
+	return site.Retry(ctx, func() error {
 		start()
 		start = func() {}
 		if err := s.Main.Run(ctx, "partitions balance --without %d --throttle 50MB", n.ID).Err(); err != nil {
@@ -176,7 +176,7 @@ func (s step) removeController(ctx context.Context, n *site.Node) error {
 
 // changeVoter also accepts the errors that show that an earlier attempt has taken effect.
 func (s step) changeVoter(ctx context.Context, command string, n *site.Node, done ...string) error {
-	return poll(ctx, func() error {
+	return site.Retry(ctx, func() error {
 		result := s.Main.Run(ctx, "quorum %s %d", command, n.ID)
 		if slices.ContainsFunc(done, func(text string) bool { return strings.Contains(result.Stderr, text) }) {
 			return nil
@@ -203,5 +203,5 @@ func (s step) replaceDisk(ctx context.Context) error {
 		return cmp.Or(err, n.Run(ctx, "storage format --cluster-id=%s -c server.properties --ignore-formatted", s.Main.ID).Err())
 	}
 	n.Leaving.Store(true) // The quorum can have one voter fewer until the command succeeds.
-	return poll(ctx, func() error { return n.Run(ctx, "storage replace-controller -c server.properties --yes").Err() })
+	return site.Retry(ctx, func() error { return n.Run(ctx, "storage replace-controller -c server.properties --yes").Err() })
 }

@@ -42,7 +42,7 @@ type disaster struct {
 // loseMetadata follows "All nodes have lost their metadata" in docs/operate/repair.md, with a backup that has become outdated.
 func (s step) loseMetadata(ctx context.Context) error {
 	d := disaster{stopped: s.Main.Nodes(), withoutMetadata: s.Main.Nodes()}
-	err := poll(ctx, func() error {
+	err := site.Retry(ctx, func() error {
 		d.backup = s.newDir("backup")
 		return s.Main.Run(ctx, "quorum backup %s", d.backup).Err()
 	})
@@ -96,13 +96,13 @@ func (s step) recoverFrom(ctx context.Context, d disaster) error {
 	}
 	clock.Sleep(ctx, age.Day/3) // Without the retention hold, the outdated configs would take effect now.
 	for _, t := range s.Topics.All() {
-		err = cmp.Or(err, poll(ctx, func() error { return s.correctConfigs(ctx, t) }))
+		err = cmp.Or(err, site.Retry(ctx, func() error { return s.correctConfigs(ctx, t) }))
 	}
-	return cmp.Or(err, poll(ctx, func() error { return s.correctTopics(ctx) }), releaseHolds(ctx, s.Main, false))
+	return cmp.Or(err, site.Retry(ctx, func() error { return s.correctTopics(ctx) }), releaseHolds(ctx, s.Main, false))
 }
 
 func releaseHolds(ctx context.Context, c *site.Cluster, force bool) error {
-	return poll(ctx, func() error {
+	return site.Retry(ctx, func() error {
 		if result := c.Run(ctx, "topic retention-hold release --all --force=%t --yes", force); !result.Unsupported() {
 			return result.Err()
 		}
@@ -124,7 +124,7 @@ func (s step) replaceQuorum(ctx context.Context, d disaster) error {
 	}
 	defer stopTogether(d.stopped, s.signal())()
 	sources, to := s.strike(d), s.newDir("new")
-	err := poll(ctx, func() error {
+	err := site.Retry(ctx, func() error {
 		var planned recoveryPlan
 		if err := s.Main.Query(ctx, "quorum recover plan %s -o json", sources).Decode(&planned); err != nil {
 			return err
@@ -187,7 +187,7 @@ func (s step) adopt(ctx context.Context, t *workload.Topic) error {
 	if slices.ContainsFunc(t.Model.Partitions(), func(p *model.Partition) bool { return p.End() == 0 }) {
 		return s.createDisposable(ctx, s.newTopicName())
 	}
-	return poll(ctx, func() error {
+	return site.Retry(ctx, func() error {
 		topics, err := s.recoveredTopics(ctx)
 		if err != nil {
 			return err

@@ -68,17 +68,7 @@ func (s step) thenHealthy(ctx context.Context, procedure func(step, context.Cont
 }
 
 func (s step) awaitHealthy(ctx context.Context) error {
-	return poll(ctx, func() error { return s.Main.Health(ctx).Err() })
-}
-
-// poll is site.Retry for commands that wait out long faults, and would otherwise take CPU time from the cluster.
-func poll(ctx context.Context, attempt func() error) error {
-	pause := time.Duration(0)
-	return site.Retry(ctx, func() error {
-		clock.Sleep(ctx, pause)
-		pause = min(pause+time.Second/2, 3*time.Second)
-		return attempt()
-	})
+	return site.Retry(ctx, func() error { return s.Main.Health(ctx).Err() })
 }
 
 // restartOrder returns the dedicated controllers, and then the brokers.
@@ -115,7 +105,7 @@ func (s step) inMaintenance(ctx context.Context, n *site.Node, restart func()) e
 	if n.Roles == site.Controller {
 		restart()
 		clock.Sleep(ctx, 11*time.Second) // A stopped controller counts as caught up for 10 seconds.
-		return poll(ctx, func() error { return s.Main.Query(ctx, "quorum status").Err() })
+		return site.Retry(ctx, func() error { return s.Main.Query(ctx, "quorum status").Err() })
 	}
 	if err := s.repeat(ctx, "cluster maintenance start --broker %d", n.ID); err != nil {
 		return err
@@ -125,7 +115,7 @@ func (s step) inMaintenance(ctx context.Context, n *site.Node, restart func()) e
 }
 
 func (s step) repeat(ctx context.Context, format string, args ...any) error {
-	return poll(ctx, func() error { return s.Main.Run(ctx, format, args...).Err() })
+	return site.Retry(ctx, func() error { return s.Main.Run(ctx, format, args...).Err() })
 }
 
 func restartWith(n *site.Node, binary string, configs map[string]string) {
@@ -187,7 +177,7 @@ func (s step) checkDowngrade(ctx context.Context) (result site.Result, err error
 	var previous struct{ Version string }
 	out, err := exec.Command(s.Previous, "version", "-o", "json").Output()
 	s.Must(cmp.Or(err, json.Unmarshal(out, &previous)))
-	err = poll(ctx, func() error {
+	err = site.Retry(ctx, func() error {
 		if result = s.Main.Run(ctx, "cluster features check-downgrade %s", previous.Version); result.Status == unsafeDowngrade || result.Unsupported() {
 			return nil
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -65,12 +66,14 @@ func (sys *System) TidyTopics(ctx context.Context) {
 			sys.Topics.Remove(old[0])
 		}
 	}
+	var trims sync.WaitGroup
+	defer trims.Wait()
 	topics := sys.Topics.All()
 	for _, t := range topics {
 		t.Model.Drained()
 		for _, p := range t.Model.Partitions() {
 			if before := p.EndAt(time.Now().Add(-2 * age.Week)); before > 0 && t.Deletes() {
-				t.Trim(ctx, p, before)
+				trims.Go(func() { t.Trim(ctx, p, before) })
 			}
 		}
 	}
