@@ -16,21 +16,23 @@ import (
 // a copy of the leader's log. A leader that lacks a prefix must first become a follower.
 
 // stale reports whether this follower waits for a rebuild.
-func (p *Partition) stale() bool {
+func (p *Partition) stale() bool { return p.followerIs((*core.Follower).Stale) }
+
+func (p *Partition) followerIs(condition func(*core.Follower) bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.follower != nil && p.follower.Stale()
+	return p.follower != nil && condition(p.follower)
 }
 
-// overcompacted reports whether this follower waits for a rebuild, and may lack values that its leader has.
+// overcompacted reports whether this follower may lack values that its leader has. After a restart or an election, that holds until the leader responds.
 func (p *Partition) overcompacted() bool {
 	l := p.Log()
-	return l != nil && l.DeletionNote().Overcompacted() && p.stale()
+	return l != nil && l.DeletionNote().Overcompacted() && p.followerIs(func(f *core.Follower) bool { return f.Stale() || !f.Matched() })
 }
 
 // leaveISRIfOvercompacted makes the replica ineligible until it has been rebuilt. Its log may end where the leader's does, so it need not fall out of sync.
 func (p *Partition) leaveISRIfOvercompacted() {
-	if p.overcompacted() && !p.owner.unconfirmed.Load() {
+	if p.overcompacted() && p.stale() && !p.owner.unconfirmed.Load() {
 		_ = p.resign("follower may lack compacted values, leaving the ISR until it is rebuilt") // An old metadata.version does not prevent the rebuild.
 	}
 }

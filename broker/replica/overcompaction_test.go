@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
@@ -55,6 +56,9 @@ func TestFollowerThatCompactedBeyondATruncationIsRebuilt(t *testing.T) {
 	compactUncheckpointed(t, w.replica(t).Log())
 	w.truncateLeader(t, 61)
 	w.restart(t, false)
+	if p := w.replica(t); !p.overcompacted() || p.followerIs((*core.Follower).LeaderReportsLosses) {
+		t.Error("the follower trusts its own log or the leader's before the leader has responded")
+	}
 	w.sync(t)
 	w.repairs.repairAll(t.Context())
 	w.sync(t)

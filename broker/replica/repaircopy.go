@@ -325,7 +325,8 @@ func (c *repairCopy) preservePrefix() error {
 	from, discards, err := ReconcileStarts(c.log, l)
 	if discards == core.Uncommitted && l.DeletionNote().Overcompacted() {
 		// The leader may lack other values than this log does. Apache Kafka and earlier releases would not report that.
-		if from, discards = l.LocalStart(), core.PossiblyCommitted; c.log.DeletionNote().Overcompacted() {
+		from, discards = l.LocalStart(), core.PossiblyCommitted
+		if c.log.DeletionNote().Overcompacted() || !c.p.followerIs((*core.Follower).LeaderReportsLosses) {
 			discards = core.Committed
 		}
 	}

@@ -19,8 +19,9 @@ type Follower struct {
 	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
-	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note.
-	leaderLoss uint32
+	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note. Apache Kafka and earlier releases send no notes.
+	leaderLoss  uint32
+	leaderNotes bool
 	// committed is the high watermark in the leader's latest response, which arrived at committedMs.
 	committed   kafka.Offset
 	committedMs int64
@@ -110,16 +111,22 @@ type FetchRequest struct {
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
 	f.reach(at.End)
 	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
-	if at.Note.FollowerSends(f.leader) || f.lacksValues(at) {
+	if at.Note.FollowerSends(f.leader) || f.lacksValues(at.Note) {
 		q.Note, q.Noted = at.Note, true
 	}
 	return q, !f.stopped
 }
 
-// lacksValues reports whether the log is overcompacted, and is not known to share that loss with the leader.
-func (f *Follower) lacksValues(at Position) bool {
-	return at.Note.Overcompacted() && at.Note.Compaction.LossID != f.leaderLoss
+// lacksValues reports whether a log is overcompacted, and is not known to share that loss with the leader.
+func (f *Follower) lacksValues(own deletion.Note) bool {
+	return own.Overcompacted() && own.Compaction.LossID != f.leaderLoss
 }
+
+// LeaderReportsLosses reports whether a copy of the leader's log would show that it is overcompacted.
+func (f *Follower) LeaderReportsLosses() bool { return f.leaderNotes }
+
+// Matched reports whether the log has been compared with the log of this epoch's leader.
+func (f *Follower) Matched() bool { return f.leader.Known() }
 
 // FetchResponse is the leader's response to a fetch request.
 type FetchResponse struct {
@@ -166,6 +173,7 @@ type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 // HandleResponse decides how to apply the response to a fetch request. ok is false if there is
 // nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
+	f.leaderNotes = f.leaderNotes || a.Note != nil && requested.LeaderEpoch == f.epoch
 	if a.Note == nil && (a.LogStart > requested.LogStart || requested.Noted && a.LogStart > requested.Note.Proven()) {
 		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
 	}
@@ -213,7 +221,7 @@ func (f *Follower) follow(requested FetchRequest, a FetchResponse, at Position) 
 		f.leaderLoss = a.Note.Compaction.LossID
 	}
 	// A copy fetches only committed records, and the leader may need this follower to commit the affected ones.
-	if requested.Noted && f.lacksValues(at) && a.HighWatermark >= min(at.Note.Compaction.LossEnd, at.End) {
+	if requested.Noted && f.lacksValues(at.Note) && a.HighWatermark >= min(at.Note.Compaction.LossEnd, at.End) {
 		next = deletion.Rebuild
 	}
 	switch next {
