@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// shutdownRequest is EXT4_IOC_SHUTDOWN. With withoutJournalFlush, the file system stops at once and writes nothing more to its device.
+	// shutdownRequest is EXT4_IOC_SHUTDOWN. With withoutJournalFlush, the file system stops immediately and writes nothing more to its device.
 	shutdownRequest     = 0x8004587d
 	withoutJournalFlush = 2
 

@@ -17,7 +17,7 @@ func (p *Partition) Stored(reader string, r Record) {
 func (p *Partition) stored(reader string, r Record) *write {
 	w := p.byID[r.ID]
 	if w == nil || w.content != contentOf(r) {
-		p.model.timeline.Fail(Altered, "%s: %s has a record at offset %d that nobody sent: ID %d, key %.40q", p, reader, r.Offset, r.ID, r.Key)
+		p.model.timeline.Fail(Altered, "%s: %s has a record at offset %d that no producer sent: ID %d, key %.40q", p, reader, r.Offset, r.ID, r.Key)
 		return nil
 	}
 	p.place(reader, w, r.Offset)

@@ -26,7 +26,7 @@ import (
 	"kvorum/integration/torture/workload"
 )
 
-// The checks of replicas, in addition to those of package model.
+// The checks of whole replicas. Package model checks their records.
 const (
 	Unreadable timeline.Check = "unreadable-replica"
 	Diverged   timeline.Check = "replicas-differ"

@@ -60,7 +60,7 @@ type Class int
 const (
 	// Harmless steps destroy no data, and can affect any number of nodes.
 	Harmless Class = iota
-	// Damaging steps destroy or falsify the state of a node. All those of one round affect the same node.
+	// Damaging steps destroy or falsify the state of a node. In one round, they all affect the same node.
 	Damaging
 	// Exclusive steps use up the cluster's redundancy by themselves. A round has at most one, and then no damaging step.
 	Exclusive

@@ -57,7 +57,7 @@ func (s step) pause(ctx context.Context) error {
 	return s.hold(ctx, s.node)
 }
 
-// stepClock changes the wall clock of one server process, and never that of the host.
+// stepClock changes the wall clock of one server process, and never the host's clock.
 func (s step) stepClock(ctx context.Context) error {
 	if !site.HasHooks(s.Binary) || !s.clockFault.TryLock() {
 		return errSkipped
