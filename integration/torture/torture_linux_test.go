@@ -79,6 +79,11 @@ func jobFromEnvironment(t *testing.T) job {
 	if j.Binary == "" {
 		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, lastRelease)
 	}
+	for _, binary := range []string{j.Binary, cmp.Or(j.Previous, j.Binary)} {
+		if err := exec.Command(binary, "version").Run(); err != nil {
+			t.Fatalf("cannot run the kvorum binary %s: %v", binary, err)
+		}
+	}
 	if path := os.Getenv("KVORUM_TORTURE_PLAN"); path != "" {
 		j.Plan = readJSON[plan.Plan](t, path)
 		return j

@@ -74,7 +74,8 @@ func (w *Copier) transact(ctx context.Context, session *kgo.GroupTransactSession
 		return false
 	}
 	if s.rand.IntN(8) == 0 { // The application crashes, often between the offset commit and the end of the transaction.
-		defer time.AfterFunc(time.Duration(s.rand.Int64N(int64(2*time.Since(began)))), cancel).Stop()
+		crash := time.AfterFunc(time.Duration(s.rand.Int64N(int64(2*time.Since(began)))), cancel)
+		defer crash.Stop()
 	}
 	s.transaction.Committing()
 	if committed, err := session.End(ctx, kgo.TryCommit); err != nil || !committed {
