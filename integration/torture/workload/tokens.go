@@ -154,7 +154,8 @@ func (w *Tokens) awaitAuthentication(ctx context.Context, want error) error {
 		defer client.Close()
 		for i, broker := range client.SeedBrokers() {
 			if _, err := broker.Request(ctx, kmsg.NewPtrDescribeClusterRequest()); !errors.Is(err, want) {
-				return fmt.Errorf("authentication with token %s at %s: got error %v, want %v", w.latest.TokenID, w.cluster.Bootstrap()[i], err, want)
+				return fmt.Errorf("authentication with token %s at %s: got error %s, want %s",
+					w.latest.TokenID, w.cluster.Bootstrap()[i], fmt.Sprint(err), fmt.Sprint(want))
 			}
 		}
 		return nil
