@@ -121,10 +121,18 @@ func (j job) run(t *testing.T) (result, string) {
 	if err := errors.Join(os.MkdirAll(base, 0o755), os.Mkdir(j.Dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	jobFile := filepath.Join(t.TempDir(), "job.json")
-	writeJSON(t, jobFile, j)
 	writeJSON(t, filepath.Join(j.Dir, planFile), j.Plan)
 	t.Logf("follow the run in %s", filepath.Join(j.Dir, "timeline.txt"))
+	if !t.Run("harness", j.spawn) {
+		t.FailNow()
+	}
+	return readJSON[result](t, filepath.Join(j.Dir, resultFile)), j.Dir
+}
+
+// spawn fails only if the harness itself fails. Violations are in the result.
+func (j job) spawn(t *testing.T) {
+	jobFile := filepath.Join(t.TempDir(), "job.json")
+	writeJSON(t, jobFile, j)
 	interrupted, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	child := process.Start(t, process.Spec{
@@ -139,7 +147,6 @@ func (j job) run(t *testing.T) (result, string) {
 	if err := child.Err(); err != nil {
 		t.Errorf("%v; see %s", err, filepath.Join(j.Dir, "harness.log"))
 	}
-	return readJSON[result](t, filepath.Join(j.Dir, resultFile)), j.Dir
 }
 
 // shrink returns the directory of the smallest run that fails the same check, if there is one.
