@@ -48,7 +48,7 @@ func newTestController(t *testing.T, change func(*ControllerConfig)) *testContro
 	quiet := quietConfig()
 	w.cfg = ControllerConfig{
 		Core: quiet, ClusterID: quiet.Settings.ClusterID, Log: w.cluster.Log(100), Dial: link.Plaintext, SnapshotDir: dir,
-		Snapshots: SnapshotConfig{Bytes: 1 << 40, RetentionBytes: -1, Retention: -1},
+		Snapshots: SnapshotConfig{Bytes: 1 << 40, RetentionBytes: -1, Retention: -time.Millisecond},
 		Logger:    slog.New(slog.NewTextHandler(io.Discard, nil)),
 	}
 	if change != nil {
