@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -59,7 +58,7 @@ func (p *Pair) attend(ctx context.Context) error {
 	h := p.Standby.Health(ctx)
 	failures := []error{fmt.Errorf("the mirror on %s is in state %s", p.Standby.Name, m.Summary.State), lag, p.acceptGaps(ctx, h)}
 	for _, f := range h.All() {
-		switch commands := recommendedIn(f); {
+		switch commands := f.Commands(); {
 		case f.Kind == "mirror-paused" && len(commands) == 1:
 			failures = append(failures, p.Standby.Run(ctx, "%s", commands[0]).Err())
 		case f.Kind == "mirror-suspect" && len(commands) == 2 && lag == nil:
@@ -69,18 +68,9 @@ func (p *Pair) attend(ctx context.Context) error {
 	return errors.Join(failures...)
 }
 
-var recommended = regexp.MustCompile("`kvorum ([^`]+)`")
-
-func recommendedIn(f site.Finding) (commands []string) {
-	for _, match := range recommended.FindAllStringSubmatch(f.Remedy, -1) {
-		commands = append(commands, match[1])
-	}
-	return commands
-}
-
 func (p *Pair) acceptGaps(ctx context.Context, h site.Health) (err error) {
 	for _, f := range h.All() {
-		if commands := recommendedIn(f); f.Kind == "mirror-gap" && len(commands) > 0 {
+		if commands := f.Commands(); f.Kind == "mirror-gap" && len(commands) > 0 {
 			for _, name := range f.Partitions {
 				p.gaps[name] = true
 			}

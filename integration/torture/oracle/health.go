@@ -52,8 +52,8 @@ func (w *HealthWatch) Run(ctx context.Context) {
 }
 
 var (
-	digits      = regexp.MustCompile(`\d+`)
-	recommended = regexp.MustCompile("`kvorum ([^`]+)`")
+	digits = regexp.MustCompile(`\d+`)
+	// A placeholder, such as TOPIC, is an argument that the operator must supply.
 	placeholder = regexp.MustCompile(`\b[A-Z]{2,}\b`)
 	// A report needs no arguments and changes nothing, so it must succeed at any time.
 	report = regexp.MustCompile(`^[a-z -]+ (list|status|health|brokers|deleted|find-hanging)( -|$)`)
@@ -66,9 +66,9 @@ func (w *HealthWatch) collect(h site.Health) {
 		w.tried = map[string]bool{}
 	}
 	for _, f := range h.All() {
-		for _, match := range recommended.FindAllStringSubmatch(f.Remedy, -1) {
-			if !w.tried[match[1]] {
-				w.tried[match[1]] = false
+		for _, line := range f.Commands() {
+			if !w.tried[line] {
+				w.tried[line] = false
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -22,6 +23,16 @@ type Finding struct {
 	Kind, Problem, Remedy string
 	Partitions            []string
 	ReportedBy            []int32 `json:"reported_by"`
+}
+
+var quotedCommand = regexp.MustCompile("`kvorum ([^`]+)`")
+
+// Commands returns the command lines that the remedy recommends, without the program's name.
+func (f Finding) Commands() (lines []string) {
+	for _, match := range quotedCommand.FindAllStringSubmatch(f.Remedy, -1) {
+		lines = append(lines, match[1])
+	}
+	return lines
 }
 
 // Health runs the health check. A failure of the command itself is returned as a finding.

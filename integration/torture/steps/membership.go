@@ -88,7 +88,7 @@ func (s step) fillBroker(ctx context.Context, n *site.Node) error {
 	if err != nil || s.Main.Layout.Balancer {
 		return err
 	}
-	return s.repeat(ctx, "partitions balance --by %s --throttle 50MB", plan.Pick(s.rand, "replicas", "bytes", "goals"))
+	return s.Main.Persist(ctx, "partitions balance --by %s --throttle 50MB", plan.Pick(s.rand, "replicas", "bytes", "goals"))
 }
 
 // removable spares the first broker and the first controller, which running clients, mirrors and nodes have among their bootstrap servers.
@@ -108,7 +108,7 @@ func (s step) removeBroker(ctx context.Context) error {
 	defer s.retire(ctx, n)
 	n.Leaving.Store(true)
 	if s.Main.Layout.Balancer || s.oneIn(2) {
-		return s.repeat(ctx, "cluster decommission %d --yes", n.ID)
+		return s.Main.Persist(ctx, "cluster decommission %d --yes", n.ID)
 	}
 	// Until the broker is unregistered, other steps can assign replicas to it again, and it must run to hand them over.
 	start := func() {}
@@ -162,7 +162,7 @@ func (s step) addController(ctx context.Context) error {
 
 func (s step) removeController(ctx context.Context, n *site.Node) error {
 	if n.Leaving.Store(true); n.Roles == site.Combined {
-		if err := s.repeat(ctx, "cluster decommission %d --yes", n.ID); err != nil {
+		if err := s.Main.Persist(ctx, "cluster decommission %d --yes", n.ID); err != nil {
 			return err
 		}
 	}

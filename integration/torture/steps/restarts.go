@@ -107,15 +107,11 @@ func (s step) inMaintenance(ctx context.Context, n *site.Node, restart func()) e
 		clock.Sleep(ctx, 11*time.Second) // A stopped controller counts as caught up for 10 seconds.
 		return site.Retry(ctx, func() error { return s.Main.Query(ctx, "quorum status").Err() })
 	}
-	if err := s.repeat(ctx, "cluster maintenance start --broker %d", n.ID); err != nil {
+	if err := s.Main.Persist(ctx, "cluster maintenance start --broker %d", n.ID); err != nil {
 		return err
 	}
 	restart()
-	return s.repeat(ctx, "cluster maintenance stop --broker %d --when-healthy", n.ID)
-}
-
-func (s step) repeat(ctx context.Context, format string, args ...any) error {
-	return site.Retry(ctx, func() error { return s.Main.Run(ctx, format, args...).Err() })
+	return s.Main.Persist(ctx, "cluster maintenance stop --broker %d --when-healthy", n.ID)
 }
 
 func restartWith(n *site.Node, binary string, configs map[string]string) {
@@ -131,11 +127,11 @@ func (s step) downgrade(ctx context.Context) error {
 	}
 	// Under Apache Kafka's rules, the operator must retain tombstones for as long as a replica can be away.
 	const lag = "log.cleaner.min.compaction.lag.ms"
-	if err := cmp.Or(s.repeat(ctx, "cluster config set %s=%d", lag, 3*age.Week.Milliseconds()), s.awaitHealthy(ctx)); err != nil {
+	if err := cmp.Or(s.Main.Persist(ctx, "cluster config set %s=%d", lag, 3*age.Week.Milliseconds()), s.awaitHealthy(ctx)); err != nil {
 		return err
 	}
 	err := s.rollBackAndForth(ctx)
-	return cmp.Or(err, s.repeat(ctx, "cluster config delete %s", lag))
+	return cmp.Or(err, s.Main.Persist(ctx, "cluster config delete %s", lag))
 }
 
 func (s step) rollBackAndForth(ctx context.Context) error {

@@ -25,7 +25,7 @@ type AbortedTransaction struct {
 
 // EndsSearch reports whether every transaction that was aborted later started at or after an offset.
 //
-// A follower appends many batches at once, so its LastStable can be the first offset of a transaction that starts after the marker, as in Apache Kafka.
+// A follower appends many batches in one call, so its LastStable can be the first offset of a transaction that starts after the marker, as in Apache Kafka.
 // Such a value proves nothing, because a truncation may since have replaced the batches in between.
 func (a AbortedTransaction) EndsSearch(upTo kafka.Offset) bool {
 	return upTo <= a.LastStable && (a.LastStable <= a.Last+1 || planted.Is(planted.ForgetNextOfProducer))
