@@ -187,9 +187,8 @@ func (r *run) audit(ctx context.Context) {
 	if err := site.RetryFor(ctx, convergeTimeout/2, r.converge); err != nil {
 		sys.Timeline.Fail(notConverged, "after the audit: %v", err)
 	}
-	for _, n := range sys.Nodes() {
-		n.Damaged.Store(false)
-		n.Cluster.MetadataReverted.Store(false)
+	for _, c := range sys.Clusters() {
+		c.Repaired()
 	}
 	sys.Timeline.Note("audit", "ends")
 }

@@ -21,13 +21,12 @@ import (
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 	"kvorum/integration/torture/workload"
-	"kvorum/internal/clock"
 )
 
 // StaleOffsets is the check that the standby receives the group's offsets, and has the last ones after a promotion.
 const StaleOffsets timeline.Check = "unmirrored-offsets"
 
-const groupID = prefix + "group"
+const groupID = Prefix + "group"
 
 type offsets map[*model.Partition]model.Offset
 
@@ -58,13 +57,9 @@ func (g *group) consume(ctx context.Context, _ *rand.Rand) {
 		kgo.SessionTimeout(6*time.Second), kgo.RebalanceTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second),
 	)
 	defer client.Close()
-	for pause := time.Second; clock.Sleep(ctx, pause); {
-		records := client.PollFetches(ctx).Records()
-		if pause = time.Second; len(records) == 0 {
+	for records := range workload.Polls(ctx, client) {
+		if len(records) == 0 {
 			continue
-		}
-		if time.Since(records[0].Timestamp) > age.Day/3 {
-			pause = 0 // Each fetch returns only one small segment.
 		}
 		next, sent := g.process(records), time.Now()
 		if client.CommitRecords(ctx, records...) != nil {
@@ -85,9 +80,7 @@ func (g *group) process(records []*kgo.Record) offsets {
 	for _, r := range records {
 		p, record := g.partitions[r.Topic][r.Partition], workload.RecordOf(r)
 		p.Consumed(reader, record)
-		if !g.cluster.Damaged() { // The guarantee lets consumers skip the prefix that a damaged leader lacks.
-			p.Skipped(reader, g.processed[p], record.Offset, time.Now())
-		}
+		workload.CheckSkipped(g.cluster, p, reader, g.processed[p], record.Offset)
 		next[p] = record.Offset + 1
 		// A lower commit can take effect even if it fails.
 		g.processed[p], g.committed[p] = max(g.processed[p], next[p]), min(g.committed[p], next[p])

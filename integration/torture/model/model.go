@@ -62,6 +62,8 @@ type write struct {
 	transaction *Transaction // nil outside a transaction
 	// maybeUnmirrored is true from a failover that may have left the record behind until it is read again.
 	maybeUnmirrored bool
+	// unseen is true for an unacknowledged value that an audit should have found. It was never written, or a later record has replaced it.
+	unseen bool
 }
 
 type content struct {

@@ -34,7 +34,7 @@ func (p *Partition) Sending(r Record, by *Producer, in *Transaction) ID {
 	p.model.mu.Lock()
 	defer p.model.mu.Unlock()
 	p.model.lastID++
-	w := &write{contentOf(r), p.model.lastID, unknownOffset, by, in, false}
+	w := &write{content: contentOf(r), id: p.model.lastID, offset: unknownOffset, producer: by, transaction: in}
 	p.byID[w.id], p.byKey[w.key] = w, append(p.byKey[w.key], w)
 	p.unplacedBytes += w.size
 	return w.id
@@ -125,6 +125,6 @@ func (p *Partition) compactable(w *write, now time.Time) bool {
 // superseded reports whether the log may have a later, committed record with the same key.
 func (p *Partition) superseded(w *write) bool {
 	return slices.ContainsFunc(p.byKey[w.key], func(other *write) bool {
-		return (other.offset == unknownOffset || other.offset > w.offset) && (other.outcome() == committed || other.outcome() == undecided)
+		return (other.offset == unknownOffset && !other.unseen || other.offset > w.offset) && (other.outcome() == committed || other.outcome() == undecided)
 	})
 }

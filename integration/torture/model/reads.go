@@ -116,6 +116,9 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 		}
 		present[r.Offset], byKey[w.key], byProducer[w.producer] = true, w, w
 	}
+	if n := len(s.Records); n > 0 && p.topic.tombstones > 0 {
+		p.markUnseen(s.Records[n-1].Timestamp.Add(-longestDelay), now)
+	}
 	for at := max(s.Start, p.gapEnd); at < s.End; at++ {
 		w := p.byOffset[at]
 		if w == nil || present[at] || w.maybeUnmirrored {
@@ -125,6 +128,19 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 			p.omitted(s.Reader, w)
 		} else if last := byKey[w.key]; last != nil && !last.tombstone && w.outcome() == committed && !p.superseded(w) && s.Took < p.topic.tombstones {
 			p.model.timeline.Fail(Revived, "%s: %s has %v, but not the later %v", p, s.Reader, last, w)
+		}
+	}
+}
+
+// longestDelay is the time by which a record can be overtaken on its way to a healthy cluster.
+const longestDelay = time.Minute
+
+// markUnseen keeps a lost request from explaining the absence of its key forever. A tombstone can still do so, because it vanishes along with the key.
+func (p *Partition) markUnseen(sentBefore, now time.Time) {
+	p.topic.expire(now)
+	for _, w := range p.byID {
+		if w.offset == unknownOffset && !w.tombstone && w.sent().Before(sentBefore) && w.sent().After(p.topic.expired) {
+			w.unseen = true
 		}
 	}
 }

@@ -3,15 +3,13 @@
 package oracle
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -28,50 +26,64 @@ const NeverDeleted timeline.Check = "leftover-data"
 type Leftovers struct {
 	Cluster *site.Cluster
 
-	since    map[string]time.Time
-	reported []string
+	since  map[leftover]time.Time
+	failed []leftover
 }
+
+// leftover is a directory or a prefix of the bucket, with the finding that would report it.
+type leftover struct {
+	path, kind, partition string
+	broker                int32 // 0 for the bucket
+}
+
+func (l leftover) reportedIn(h site.Health) bool {
+	return slices.ContainsFunc(h.All(), func(f site.Finding) bool {
+		return f.Kind == l.kind && slices.Contains(f.Partitions, l.partition) && (l.broker == 0 || slices.Contains(f.ReportedBy, l.broker))
+	})
+}
+
+func (l leftover) String() string { return l.path }
 
 // Audit requires the leftovers that have outlasted every retention to disappear. Faults can have delayed that, so it allows the same time again.
 func (l *Leftovers) Audit(ctx context.Context) {
 	client, overdueBefore := l.Cluster.NewClient(), time.Now().Add(-2*age.Week)
 	defer client.Close()
-	var overdue []string
+	var overdue []leftover
 	err := site.RetryFor(ctx, 2*age.Week, func(ctx context.Context) error {
 		found, err := l.find(ctx, kadm.NewClient(client))
 		if err != nil {
 			return err
 		}
-		for name := range found {
-			if first, known := l.since[name]; known {
-				found[name] = first
+		overdue = nil
+		for each := range found {
+			found[each] = cmp.Or(l.since[each], found[each])
+			if found[each].Before(overdueBefore) && !slices.Contains(l.failed, each) {
+				overdue = append(overdue, each)
 			}
 		}
-		l.since, overdue = found, slices.DeleteFunc(slices.Sorted(maps.Keys(found)), func(name string) bool {
-			return found[name].After(overdueBefore) || slices.Contains(l.reported, name)
-		})
-		if len(overdue) == 0 {
-			return nil
+		if l.since = found; len(overdue) > 0 {
+			h := l.Cluster.Health(ctx) // The operator deletes what it reports.
+			overdue = slices.DeleteFunc(overdue, func(each leftover) bool { return each.reportedIn(h) })
 		}
-		if h := l.Cluster.Health(ctx); h.Mentions("stray-logs") || h.Mentions("remote-topic-unknown") {
-			return nil // The operator deletes them after the next round.
+		if len(overdue) > 0 {
+			return fmt.Errorf("neither deleted nor reported: %v", overdue)
 		}
-		return errors.New(strings.Join(overdue, "\n"))
+		return nil
 	})
 	if err != nil {
-		l.reported = append(l.reported, overdue...)
+		l.failed = append(l.failed, overdue...)
 		l.Cluster.Site.Timeline.Fail(NeverDeleted, "%.1000s", err)
 	}
 }
 
-var partitionDir = regexp.MustCompile(`-\d+($|\.)`)
+var partitionDir = regexp.MustCompile(`^(.+?-\d+)($|\.)`)
 
-func (l *Leftovers) find(ctx context.Context, admin *kadm.Client) (map[string]time.Time, error) {
+func (l *Leftovers) find(ctx context.Context, admin *kadm.Client) (map[leftover]time.Time, error) {
 	topics, err := admin.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return nil, err
 	}
-	found := map[string]time.Time{}
+	found := map[leftover]time.Time{}
 	for _, n := range l.Cluster.Brokers() {
 		assigned := map[string]bool{site.MetadataDir: true}
 		topics.EachPartition(func(p kadm.PartitionDetail) {
@@ -83,8 +95,8 @@ func (l *Leftovers) find(ctx context.Context, admin *kadm.Client) (map[string]ti
 				return nil, err
 			}
 			for _, e := range entries {
-				if e.IsDir() && partitionDir.MatchString(e.Name()) && !assigned[e.Name()] {
-					found[filepath.Join(n.String(), filepath.Base(d.Dir), e.Name())] = time.Now()
+				if match := partitionDir.FindStringSubmatch(e.Name()); e.IsDir() && match != nil && !assigned[e.Name()] {
+					found[leftover{filepath.Join(n.String(), filepath.Base(d.Dir), e.Name()), "stray-logs", match[1], n.ID}] = time.Now()
 				}
 			}
 		}
@@ -92,7 +104,7 @@ func (l *Leftovers) find(ctx context.Context, admin *kadm.Client) (map[string]ti
 	objects, err := l.Cluster.SegmentObjects(ctx)
 	for _, o := range objects {
 		if topics[o.Partition.Topic].ID != kadm.TopicID(o.Partition.TopicID) {
-			found["the objects in "+filepath.Dir(o.Key)] = time.Now()
+			found[leftover{"s3:" + filepath.Dir(o.Key), "remote-topic-unknown", o.Partition.TopicPartition.String(), 0}] = time.Now()
 		}
 	}
 	return found, err

@@ -3,6 +3,7 @@
 package site
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"os"
@@ -12,12 +13,30 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/xdg-go/scram"
 )
 
 type credentials struct {
 	authority *x509.CertPool
-	password  string
+	admin     scramLogin
+}
+
+// scramLogin derives its keys once. franz-go does so for each connection, which took a quarter of the test's own CPU time.
+type scramLogin struct{ *scram.Client }
+
+func (scramLogin) Name() string { return "SCRAM-SHA-512" }
+
+func (l scramLogin) Authenticate(context.Context, string) (sasl.Session, []byte, error) {
+	session := scramSession{l.NewConversation()}
+	_, first, err := session.Challenge(nil)
+	return session, first, err
+}
+
+type scramSession struct{ *scram.ClientConversation }
+
+func (s scramSession) Challenge(received []byte) (done bool, response []byte, err error) {
+	text, err := s.Step(string(received))
+	return s.Done(), []byte(text), err
 }
 
 func (c *Cluster) readCredentials() credentials {
@@ -26,12 +45,14 @@ func (c *Cluster) readCredentials() credentials {
 	authority := x509.NewCertPool()
 	authority.AppendCertsFromPEM(certificate)
 	_, password, _ := strings.Cut(c.Site.ReadProperties(filepath.Join(c.Dir, "admin.properties"))["sasl.jaas.config"], "password=")
-	return credentials{authority, strings.Trim(password, `";`)}
+	admin, err := scram.SHA512.NewClient("admin", strings.Trim(password, `";`), "")
+	c.Site.Must(err)
+	return credentials{authority, scramLogin{admin}}
 }
 
 // NewClient returns a client of the first user, which the caller must close.
 func (c *Cluster) NewClient(options ...kgo.Opt) *kgo.Client {
-	return c.NewClientAs(scram.Auth{User: "admin", Pass: c.credentials.password}.AsSha512Mechanism(), options...)
+	return c.NewClientAs(c.credentials.admin, options...)
 }
 
 // NewClientAs is NewClient with other credentials. The timeouts are short, so that the client keeps working during faults.

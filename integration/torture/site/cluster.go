@@ -36,7 +36,8 @@ type Cluster struct {
 	mu        sync.Mutex
 	nodes     []*Node
 	problems  []*Problem
-	suspended bool // see SuspendProblems
+	suspended bool     // see SuspendProblems
+	gaps      []string // see AllowGaps
 	// At most one node has a wrong clock.
 	wrongClock     *Node
 	clockCorrected time.Time

@@ -65,8 +65,3 @@ func (c *Cluster) SuspendProblems() (resume func()) {
 		}
 	}
 }
-
-// Damaged reports whether any node is damaged.
-func (c *Cluster) Damaged() bool {
-	return slices.ContainsFunc(c.Nodes(), func(n *Node) bool { return n.Damaged.Load() })
-}

@@ -24,12 +24,13 @@ import (
 const (
 	Crashed timeline.Check = "crash"
 	Exited  timeline.Check = "unexpected-exit"
+	Hung    timeline.Check = "hung-shutdown"
 )
 
 const (
 	restartDelay = 3 * time.Second
-	// stopTimeout is the time after which a server that does not shut down is killed, as in Kubernetes. Other faults can block a shutdown.
-	stopTimeout = 30 * time.Second
+	// stopTimeout exceeds the longest fault, because a pause or a stalled disk blocks a shutdown.
+	stopTimeout = 140 * time.Second
 )
 
 // service keeps a node's server running, as systemd does, unless a step has stopped or paused it.
@@ -166,7 +167,9 @@ func (n *Node) stop(signal syscall.Signal) {
 	select {
 	case <-p.Done():
 	case <-time.After(stopTimeout):
-		n.Cluster.Site.Timeline.Note(n.String(), "is killed, because it has not exited")
+		n.Cluster.Site.Timeline.Fail(Hung, "%v has not exited within %v; its log ends with its goroutines", n, stopTimeout)
+		p.Signal(syscall.SIGQUIT)
+		time.Sleep(time.Second)
 		p.Kill()
 	}
 }

@@ -86,7 +86,7 @@ func (s step) moveToOtherDisk(ctx context.Context) error {
 	results, err := admin.AlterBrokerReplicaLogDirs(ctx, s.node.ID, kadm.AlterReplicaLogDirsReq{dir: partitions})
 	results.Each(func(r kadm.AlterReplicaLogDirsResponse) { err = cmp.Or(err, r.Err) })
 	if s.note("%v to %s of %v (error: %v)", partitions.Sorted(), filepath.Base(dir), s.node, err); err != nil {
-		return errSkipped
+		return fmt.Errorf("%w: %w", errRejected, err)
 	}
 	return nil
 }

@@ -12,7 +12,9 @@ import (
 	"strings"
 	"syscall"
 
+	"kvorum/integration/torture/mirrored"
 	"kvorum/integration/torture/site"
+	"kvorum/integration/torture/timeline"
 )
 
 // Converge returns nil if a cluster is healthy and all of its nodes take part. It first does what the manual leaves to an operator, which is little:
@@ -30,6 +32,7 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 		exportAndDelete(ctx, c, "partitions strays")
 	}
 	if h.Mentions("records-set-aside") {
+		checkSetAside(c, h)
 		exportAndDelete(ctx, c, "partitions set-aside")
 	}
 	for _, f := range h.All() {
@@ -52,6 +55,22 @@ var (
 	confirmation = regexp.MustCompile(`topic purge [\w-]{22}|mirror resume \S+ --topics \S+ --accept-configs`)
 	listedID     = regexp.MustCompile(`"id": "([^"]+)"`)
 )
+
+// Forked is the check that committed records are set aside only after damage to a node's files, a quorum recovery, or a mirror's truncation.
+const Forked timeline.Check = "forked-log"
+
+func checkSetAside(c *site.Cluster, h site.Health) {
+	for _, f := range h.Findings {
+		if f.Kind != "records-set-aside" || c.Damaged() || c.MetadataReverted.Load() {
+			continue
+		}
+		for _, partition := range f.Partitions {
+			if !strings.HasPrefix(partition, mirrored.Prefix) {
+				c.Site.Timeline.Fail(Forked, "%s of %s, on the brokers %v: %s", partition, c.Name, f.ReportedBy, f.Problem)
+			}
+		}
+	}
+}
 
 // exportAndDelete discards copies that the cluster does not serve. If one held the last copy of an acknowledged record, the audit reports the loss.
 func exportAndDelete(ctx context.Context, c *site.Cluster, command string) {

@@ -45,6 +45,8 @@ var (
 		regexp.MustCompile(`/data2?/kvorum-`),
 		regexp.MustCompile(site.MetadataDir),
 	}
+	// definesOffsets matches the files that decide which offsets a replica has, and captures the partition if there is only one.
+	definesOffsets = regexp.MustCompile(`/log-start-offset-checkpoint$|/([^/.]+)[^/]*/[^/]*\.(log|(segments|deletions|logstart)\.deleted)$`)
 	// The guarantee excludes these files, and the deletion of the next ones.
 	neverDamaged = regexp.MustCompile(`(meta\.properties|recovery\.json|kvorum-reserve)$|kvorum-set-aside-`)
 	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
@@ -77,7 +79,13 @@ func (s step) corruptFamily(family *regexp.Regexp) error {
 		}
 	})
 	s.rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
-	return s.damage(n, paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths), len(paths)))], damage)
+	paths = paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths), len(paths)))]
+	for _, path := range paths {
+		if match := definesOffsets.FindStringSubmatch(path); match != nil {
+			n.Cluster.AllowGaps(cmp.Or(match[1], site.AllPartitions))
+		}
+	}
+	return s.damage(n, paths, damage)
 }
 
 // damage changes an open file with the given content. It returns a description, or errSkipped.

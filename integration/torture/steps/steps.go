@@ -7,10 +7,12 @@ package steps
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"kvorum/integration/torture/mirrored"
 	"kvorum/integration/torture/plan"
@@ -38,6 +40,9 @@ type System struct {
 	// These actions do not overlap with themselves.
 	restarting, renewing sync.Mutex
 	lastTopic            atomic.Int64
+
+	mu         sync.Mutex
+	rejections map[string][]time.Time // by kind of step, since its last success
 }
 
 // step is a plan.Step in progress.
@@ -55,7 +60,14 @@ type kind struct {
 	run func(step, context.Context) error
 }
 
-var errSkipped = errors.New("skipped")
+var (
+	errSkipped = errors.New("skipped")
+	// errRejected is errSkipped for a command that has failed.
+	errRejected = fmt.Errorf("%w after a failure", errSkipped)
+)
+
+// The faults of one round can make all commands fail, but a kind of step that fails this often and for this long without a success is broken.
+const rejectionLimit, rejectionPeriod = 10, 6 * time.Minute
 
 var kinds = slices.Concat(
 	processFaults,
@@ -87,10 +99,27 @@ func (sys *System) Perform(ctx context.Context, planned plan.Step, node *site.No
 		return false
 	}
 	err := kinds[i].run(step{sys, planned, node, planned.Rand()}, ctx)
-	if err != nil && !errors.Is(err, errSkipped) {
+	if sys.alwaysRejected(planned.Kind, err) || err != nil && !errors.Is(err, errSkipped) {
 		sys.Timeline.Fail(Failed, "%s: %v", planned.Kind, err)
 	}
 	return err == nil
+}
+
+// alwaysRejected records the result of a step.
+func (sys *System) alwaysRejected(kind string, err error) bool {
+	sys.mu.Lock()
+	defer sys.mu.Unlock()
+	if err == nil {
+		delete(sys.rejections, kind)
+	}
+	if !errors.Is(err, errRejected) {
+		return false
+	}
+	if sys.rejections == nil {
+		sys.rejections = map[string][]time.Time{}
+	}
+	sys.rejections[kind] = append(sys.rejections[kind], time.Now())
+	return len(sys.rejections[kind]) >= rejectionLimit && time.Since(sys.rejections[kind][0]) > rejectionPeriod
 }
 
 func (s step) note(format string, args ...any) { s.Timeline.Note(s.Kind, format, args...) }
@@ -105,10 +134,10 @@ func (s step) hold(ctx context.Context, subject any) error {
 
 func (s step) oneIn(n int) bool { return s.rand.IntN(n) == 0 }
 
-// try returns errSkipped for a command that other faults may have prevented.
+// try returns errRejected for a command that other faults may have prevented.
 func try(result site.Result) error {
 	if result.Status != 0 {
-		return errSkipped
+		return fmt.Errorf("%w: %w", errRejected, result.Err())
 	}
 	return nil
 }

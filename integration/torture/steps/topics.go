@@ -126,8 +126,8 @@ func checkRecurrence(t *workload.Topic, result site.Result) error {
 func (s step) changeRetentions(ctx context.Context) error {
 	result := errSkipped
 	for range 3 {
-		if onTopic(deletes, step.changeRetention)(s, ctx) == nil {
-			result = nil
+		if err := onTopic(deletes, step.changeRetention)(s, ctx); result != nil {
+			result = err
 		}
 	}
 	return result
@@ -204,5 +204,5 @@ func (s step) undelete(ctx context.Context, t *workload.Topic) error {
 		s.Topics.Add(t)
 		return nil
 	}
-	return cmp.Or(s.createDisposable(ctx, s.newTopicName()), errSkipped)
+	return cmp.Or(s.createDisposable(ctx, s.newTopicName()), errRejected)
 }

@@ -47,7 +47,7 @@ func (w *Copier) session(ctx context.Context, r *rand.Rand) {
 	if _, _, err := s.client.ProducerID(ctx); err != nil { // This ends the previous session's transaction, whose pending offset blocks the group.
 		return
 	}
-	for records := range polls(ctx, s.client) {
+	for records := range Polls(ctx, s.client) {
 		input := slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Partition != 0 })
 		if len(input) > 0 && !w.transact(ctx, session, s, input) {
 			return
@@ -66,7 +66,7 @@ func (w *Copier) transact(ctx context.Context, session *kgo.GroupTransactSession
 	w.mu.Lock()
 	w.copies = append(w.copies, model.Copy{
 		Transaction: s.transaction, First: model.Offset(input[0].Offset), End: model.Offset(input[len(input)-1].Offset + 1),
-		MayRewind: offsetsMayHaveExpired(c, w.active), MaySkip: c.Damaged(),
+		MayRewind: offsetsMayHaveExpired(c, w.active), MaySkip: c.MayHaveGaps(w.Topic.Model.Partitions()[0].String()),
 	})
 	w.mu.Unlock()
 	s.send(ctx, w.Topic, plan.Pick(s.rand, w.Topic.Model.Partitions()...), func(err error) { produced <- err })

@@ -51,8 +51,8 @@ func (p Protocol) options(group string, t *Topic) []kgo.Opt {
 	return options
 }
 
-// polls yields the fetched records until the context ends. It pauses to save CPU time, unless the consumer lags: a fetch returns only one small segment.
-func polls(ctx context.Context, client *kgo.Client) iter.Seq[[]*kgo.Record] {
+// Polls yields the fetched records until the context ends. It pauses to save CPU time, unless the consumer lags: a fetch returns only one small segment.
+func Polls(ctx context.Context, client *kgo.Client) iter.Seq[[]*kgo.Record] {
 	return func(yield func([]*kgo.Record) bool) {
 		for ctx.Err() == nil {
 			records := client.PollFetches(ctx).Records()
@@ -110,7 +110,7 @@ func (w *Group) Run(ctx context.Context) {
 func (w *Group) member(ctx context.Context, r *rand.Rand) {
 	client := w.Topic.Cluster.NewClient(append(w.Protocol.options(w.name(), w.Topic), kgo.BlockRebalanceOnPoll())...)
 	defer client.CloseAllowingRebalance()
-	for records := range polls(ctx, client) {
+	for records := range Polls(ctx, client) {
 		last, sent := w.received(records), time.Now()
 		if len(last) > 0 && client.CommitRecords(ctx, last...) == nil {
 			w.committed(last, sent, r)
@@ -126,9 +126,8 @@ func (w *Group) received(records []*kgo.Record) (last []*kgo.Record) {
 	latest, partitions := map[int32]*kgo.Record{}, w.Topic.Model.Partitions()
 	for _, r := range records {
 		p, state, record := partitions[r.Partition], &w.partitions[r.Partition], RecordOf(r)
-		if p.Consumed(w.name(), record); state.next < record.Offset && !w.Topic.Cluster.Damaged() {
-			p.Skipped(w.name(), state.next, record.Offset, time.Now())
-		}
+		p.Consumed(w.name(), record)
+		CheckSkipped(w.Topic.Cluster, p, w.name(), state.next, record.Offset)
 		state.next, latest[r.Partition] = max(state.next, record.Offset+1), r
 	}
 	for i, r := range latest {

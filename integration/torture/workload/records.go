@@ -15,6 +15,7 @@ import (
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
+	"kvorum/integration/torture/site"
 	"kvorum/internal/clock"
 )
 
@@ -142,26 +143,34 @@ func (k *keyWindow) next(r *rand.Rand, partition int32, mayMove bool) (key strin
 
 // consume reads the topic from its start or its end, and checks what the leaders serve during faults.
 func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
-	const reader = "a consumer"
+	reader, level, check := "a read_committed consumer", kgo.ReadCommitted(), (*model.Partition).Consumed
+	if random.IntN(4) == 0 {
+		reader, level, check = "a read_uncommitted consumer", kgo.ReadUncommitted(), (*model.Partition).Stored
+	}
 	start, fromStart := kgo.NewOffset().AtEnd(), random.IntN(4) == 0
 	if fromStart {
 		start = start.AtStart()
 	}
-	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(level),
 		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	next := map[int32]model.Offset{}
-	for clock.Sleep(ctx, pollInterval) {
-		fetches := client.PollFetches(ctx)
+	for records := range Polls(ctx, client) {
 		partitions := t.Model.Partitions()
-		for r := range fetches.RecordsAll() {
+		for _, r := range records {
 			p, record := partitions[r.Partition], RecordOf(r)
-			p.Consumed(reader, record)
-			// The guarantee lets consumers skip the prefix that a damaged leader lacks.
-			if from, started := next[r.Partition]; (started || fromStart) && from < record.Offset && !t.Cluster.Damaged() {
-				p.Skipped(reader, from, record.Offset, time.Now())
+			check(p, reader, record)
+			if from, started := next[r.Partition]; started || fromStart {
+				CheckSkipped(t.Cluster, p, reader, from, record.Offset)
 			}
 			next[r.Partition] = record.Offset + 1
 		}
+	}
+}
+
+// CheckSkipped checks that a consumer was right to receive nothing from one offset up to another, which is exclusive.
+func CheckSkipped(c *site.Cluster, p *model.Partition, reader string, from, to model.Offset) {
+	if from < to && !c.MayHaveGaps(p.String()) {
+		p.Skipped(reader, from, to, time.Now())
 	}
 }

@@ -73,7 +73,7 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 		kgo.ShareAckCallback(results.add))
 	defer client.Close()
 	name, partitions := "the member that started at "+timeline.Clock(time.Now()), w.topic.Model.Partitions()
-	for records := range polls(ctx, client) {
+	for records := range Polls(ctx, client) {
 		var deliveries []history.Delivery
 		polled := time.Now()
 		results.take()
@@ -143,9 +143,9 @@ func (w *Shares) Audit(ctx context.Context) {
 			c.Site.Timeline.Fail(Stalled, "%s is healthy, but %s does not reach offset %d of %v: %v", c.Name, shareGroup, end, p, err)
 			break
 		}
-		for at := w.audited[p.Index]; at < end && !c.Damaged(); at++ {
+		for at := w.audited[p.Index]; at < end; at++ {
 			if !w.history.Finished(history.Position{Partition: p.Index, Offset: int64(at)}) {
-				p.Skipped(shareGroup, at, at+1, time.Now())
+				CheckSkipped(c, p, shareGroup, at, at+1)
 			}
 		}
 		w.audited[p.Index] = end
