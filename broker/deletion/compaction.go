@@ -38,8 +38,29 @@ func (c Compaction) Truncate(start, end kafka.Offset, salt uint64) Compaction {
 	case end <= start:
 		return Compaction{}
 	}
+	return Compaction{End: end, Epoch: c.Epoch, LossID: c.LossID}.lose(end, salt)
+}
+
+// lose adds a loss below end that no other log shares.
+func (c Compaction) lose(end kafka.Offset, salt uint64) Compaction {
 	id := Purge{ID: uint64(c.LossID)}.derive(end, salt).ID
-	return Compaction{End: end, Epoch: c.Epoch, LossEnd: end, LossID: uint32(id%maxLossID) + 1}
+	c.LossEnd, c.LossID = max(c.LossEnd, end), uint32(id%maxLossID)+1
+	return c
+}
+
+// Patch returns the value for a log that replaces the offsets in [from, to.Offset) with a source's version. to.Epoch is the leader epoch before to.Offset.
+// diverged is true if the source relies on records that this log will never have.
+func (c Compaction) Patch(source Compaction, from kafka.Offset, to kafka.EpochOffset, diverged bool, salt uint64) Compaction {
+	if source.End <= from {
+		return c
+	}
+	if !diverged {
+		c = c.Extend(source.End, source.Epoch)
+	}
+	if diverged || source.LossEnd > from && source.LossID != c.LossID {
+		c = c.Extend(to.Offset, to.Epoch).lose(to.Offset, salt)
+	}
+	return c
 }
 
 // Copying returns the Compaction of a log that appends another log's records from an offset on.
@@ -60,4 +81,27 @@ func (s State) Copying(source Compaction, from kafka.Offset) Compaction {
 // Awaits reports whether a log with the given end offset relies on records that it has yet to fetch, and that its leader might not have.
 func (c Compaction) Awaits(leader Compaction, end kafka.Offset) bool {
 	return end < c.End && (c.End != leader.End || c.Epoch != leader.Epoch)
+}
+
+// Presence states whether a log has the records on which another log's Compaction relies.
+type Presence uint8
+
+const (
+	// Unchecked means that the logs were not compared.
+	Unchecked Presence = iota
+	// Present means that the log has the records, although its high watermark may be lower.
+	Present
+	// Absent means that the log ends before the records, or has others in their place.
+	Absent
+)
+
+// PresenceIn checks a log, given its largest leader epoch up to c.Epoch and the end offset of that epoch.
+func (c Compaction) PresenceIn(epoch kafka.LeaderEpoch, end kafka.Offset) Presence {
+	switch {
+	case epoch == kafka.NoEpoch:
+		return Unchecked
+	case end < c.End, epoch != c.Epoch && c.LossEnd < c.End: // After a truncation, c.Epoch is only an upper bound.
+		return Absent
+	}
+	return Present
 }

@@ -26,6 +26,9 @@ func (n Note) Append(dst []byte) []byte {
 	} {
 		dst = binary.AppendVarint(dst, field)
 	}
+	if n.Awaited != Unchecked {
+		dst = binary.AppendVarint(dst, int64(n.Awaited))
+	}
 	return dst
 }
 
@@ -49,6 +52,9 @@ func ParseNote(src []byte) (Note, error) {
 	lowest := min(n.Requested.Offset, n.Expired.Offset, n.Settled, n.Inherited, n.LateEpochStart, n.Purge.End, n.Retains, n.Compaction.End, n.Compaction.LossEnd)
 	if truncated || lowest < 0 || max(n.Proven(), n.Inherited) > n.Start {
 		return Note{}, ErrMalformed
+	}
+	if awaited := next(); awaited == int64(Present) || awaited == int64(Absent) {
+		n.Awaited = Presence(awaited)
 	}
 	return n, nil
 }

@@ -18,6 +18,8 @@ type Note struct {
 	Defaults Defaults
 	// Retains is a claim that the replica has refuted, or 0. It has records below that offset that have not expired.
 	Retains kafka.Offset
+	// Awaited is set in a leader's reply to a replica that relies on records which it has yet to fetch (Compaction.Awaits).
+	Awaited Presence
 }
 
 // LegacyNote returns the note that stands for the log start offset of a leader that sends none. Apache Kafka and earlier releases cannot prove a deletion,

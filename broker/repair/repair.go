@@ -222,6 +222,11 @@ func (r *Repairer) commit(ctx context.Context, a *attempt, segment *storage.Segm
 				return err
 			}
 		}
+		if f.patch.Next > f.patch.From && !f.Identical() {
+			for _, source := range f.Sources {
+				f.patch.Sources = append(f.patch.Sources, source.Basis)
+			}
+		}
 		if f.changesVersion() {
 			// A restored record must be compacted again before the tombstone that deletes it expires.
 			if err := r.cfg.Dirs.MarkDirty(a.log, f.patch.Segment); err != nil {

@@ -59,7 +59,8 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	}
 	defer s.Release()
 	reply.Records, err = s.AppendTo(nil)
-	reply.Compaction.Purged = l.DeletionNote().Purge.End // Compaction may have run during the read.
+	note := l.DeletionNote() // Compaction may have run during the read.
+	reply.Compaction.Purged, reply.Compaction.Basis = note.Purge.End, note.Compaction
 	return reply, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/repair/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -36,7 +37,7 @@ type Reply struct {
 }
 
 // tagRangeRead is a tagged field of a partition in a Fetch request or response. In a request, it is empty and asks for a range read. In the response, it
-// holds AbortsUnknown and then varints: the Answer, Next, Cleaned, Purged, and the producer and the first and last offset of each aborted transaction.
+// holds AbortsUnknown and then varints: the Answer, Next, Cleaned, Purged, Basis, and the producer and the first and last offset of each aborted transaction.
 // Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
 const tagRangeRead = 20018
 
@@ -63,6 +64,8 @@ func IsRangeRead(req *kmsg.FetchRequest) bool {
 func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
 	value := kbin.AppendBool(nil, r.AbortsUnknown)
 	fields := []int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)}
+	basis := r.Compaction.Basis
+	fields = append(fields, int64(basis.End), int64(basis.Epoch), int64(basis.LossEnd), int64(basis.LossID))
 	for _, a := range r.Aborted {
 		fields = append(fields, int64(a.Producer), int64(a.First), int64(a.Last))
 	}
@@ -88,6 +91,7 @@ func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, err
 	offset := func() kafka.Offset { return kafka.Offset(in.Varlong()) }
 	r := Reply{AbortsUnknown: in.Bool(), Answer: core.Answer(in.Varlong()), Next: offset(), Records: p.RecordBatches}
 	r.Compaction = core.Compaction{Known: true, Cleaned: offset(), Purged: offset()}
+	r.Compaction.Basis = deletion.Compaction{End: offset(), Epoch: kafka.LeaderEpoch(in.Varlong()), LossEnd: offset(), LossID: uint32(in.Varlong())}
 	for in.Ok() && len(in.Src) > 0 {
 		r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: kafka.ProducerID(in.Varlong()), First: offset(), Last: offset()})
 	}

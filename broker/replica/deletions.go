@@ -52,6 +52,9 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 		}
 	}
 	if note := l.DeletionNote().Reply(before, lesson); note.LeaderSends(in.Offset, in.LogStart, in.Note != nil) {
+		if in.Note != nil && in.Note.Compaction.Awaits(note.Compaction, in.Offset) {
+			note.Awaited = in.Note.Compaction.PresenceIn(l.EpochEnd(in.Note.Compaction.Epoch))
+		}
 		r.Note = new(note)
 	}
 	return r, err
@@ -97,9 +100,9 @@ func (p *Partition) settleStart() {
 // ApplyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
 // start offset advances.
 func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
-	var source deletion.Compaction
+	source, awaited := deletion.Compaction{}, deletion.Unchecked
 	if d.Note != nil {
-		source = d.Note.Compaction
+		source, awaited = d.Note.Compaction, d.Note.Awaited
 	}
 	var err error
 	if d.InheritPurge {
@@ -112,9 +115,9 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	case d.Truncate:
 		err = l.TruncateTo(d.To)
 	case d.Append:
-		err = appendFrom(l, source, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
+		err = appendFrom(l, source, awaited, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
 	default:
-		err = l.InheritCompaction(source, nil, d.HighWatermark)
+		err = l.InheritCompaction(source, awaited, nil, d.HighWatermark)
 	}
 	if err != nil {
 		return err

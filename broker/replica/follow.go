@@ -129,14 +129,15 @@ func (p *Partition) do(d core.LogChange, records []byte) error {
 			p.owner.logger.Warn("follower may have missed tombstones or transaction markers, rebuilding it", "partition", p.name, "log_end", before,
 				"purged_to", d.Note.Purge.End)
 		}
+		p.leaveISRIfOvercompacted()
 		p.owner.dirs.MarkRepairNeeded()
 	}
 	return err
 }
 
 // appendFrom is appendTo for the records of a log that may have been compacted.
-func appendFrom(l *storage.Log, source deletion.Compaction, records []byte, committed kafka.Offset, nowMs int64) error {
-	if err := l.InheritCompaction(source, records, committed); err != nil {
+func appendFrom(l *storage.Log, source deletion.Compaction, awaited deletion.Presence, records []byte, committed kafka.Offset, nowMs int64) error {
+	if err := l.InheritCompaction(source, awaited, records, committed); err != nil {
 		return err
 	}
 	return appendTo(l, records, committed, nowMs)
@@ -156,7 +157,7 @@ func appendTo(l *storage.Log, records []byte, committed kafka.Offset, nowMs int6
 		err = l.InheritPurge(own.Purge)
 	}
 	if err == nil {
-		err = l.InheritCompaction(own.Compaction, records, committed)
+		err = l.InheritCompaction(own.Compaction, deletion.Present, records, committed)
 	}
 	if err == nil {
 		err = appendBatches(l, records, committed, nowMs)

@@ -25,12 +25,15 @@ func (p *Partition) followerIs(condition func(*core.Follower) bool) bool {
 }
 
 // overcompacted reports whether this follower may lack values that its leader has. After a restart or an election, that holds until the leader responds.
-func (p *Partition) overcompacted() bool {
+func (p *Partition) overcompacted() bool { return p.overcompactedAnd((*core.Follower).Ineligible) }
+
+func (p *Partition) overcompactedAnd(condition func(*core.Follower, deletion.Note) bool) bool {
 	l := p.Log()
-	return l != nil && l.DeletionNote().Overcompacted() && p.followerIs(func(f *core.Follower) bool { return f.Stale() || !f.Matched() })
+	return l != nil && l.DeletionNote().Overcompacted() && p.followerIs(func(f *core.Follower) bool { return condition(f, l.DeletionNote()) })
 }
 
 // leaveISRIfOvercompacted makes the replica ineligible until it has been rebuilt. Its log may end where the leader's does, so it need not fall out of sync.
+// It leaves even an ISR of the minimum size: a stale log appends nothing, so it could not acknowledge a write anyway.
 func (p *Partition) leaveISRIfOvercompacted() {
 	if p.overcompacted() && p.stale() && !p.owner.unconfirmed.Load() {
 		_ = p.resign("follower may lack compacted values, leaving the ISR until it is rebuilt") // An old metadata.version does not prevent the rebuild.

@@ -113,11 +113,117 @@ func TestCopyOfACompactedLogReliesOnTheSameRecords(t *testing.T) {
 				b.Add(1000, []byte("key"), []byte("value"))
 				return b.AppendTo(nil, base, epoch)
 			}
-			must(t, appendFrom(l, deletion.Compaction{End: 100}, at(69, 0), 100, 1000))
-			must(t, appendFrom(l, deletion.Compaction{}, at(79, test.epoch), test.committed, 1000))
+			must(t, appendFrom(l, deletion.Compaction{End: 100}, deletion.Unchecked, at(69, 0), 100, 1000))
+			must(t, appendFrom(l, deletion.Compaction{}, deletion.Unchecked, at(79, test.epoch), test.committed, 1000))
 			must(t, l.TruncateTo(test.truncateTo))
 			if got := l.DeletionNote().Overcompacted(); got != test.want {
 				t.Errorf("overcompacted: %t", got)
+			}
+		})
+	}
+}
+
+// newResignedPair returns a pair whose follower is overcompacted, and has taken the ISR below its minimum size.
+func newResignedPair(t *testing.T, leaderCompacts bool) *pair {
+	w := newKeyedPair(t)
+	w.publish(topicConfig("orders", "min.insync.replicas", "2"))
+	if compactUncheckpointed(t, w.replica(t).Log()); leaderCompacts {
+		compactUncheckpointed(t, w.leader.led("orders").Log())
+	}
+	if w.truncateLeader(t, 61); w.home(t) != kafka.DirectoryLost {
+		t.Fatal("the fetch did not make the follower resign")
+	}
+	w.publish(isr("orders", 0, other), placed(kafka.DirectoryLost, other))
+	return w
+}
+
+func TestOvercompactedFollowerIsIneligibleExactlyUntilItIsRebuilt(t *testing.T) {
+	for _, leaderCompacts := range []bool{false, true} {
+		w := newResignedPair(t, leaderCompacts)
+		w.restart(t, false)
+		for _, state := range []string{"closed", "open"} { // home opens the log.
+			if w.repairs.repairAll(t.Context()); w.home(t) == directory {
+				t.Fatalf("the restart made the follower eligible while its log was %s", state)
+			}
+		}
+		w.sync(t)
+		if w.repairs.repairAll(t.Context()); w.home(t) != directory || w.replica(t).stale() {
+			t.Errorf("the follower is still ineligible; overcompacted leader: %t", leaderCompacts)
+		}
+	}
+}
+
+func TestOvercompactedFollowerReturnsIfItsCopyNeedsTheHighWatermarkToAdvance(t *testing.T) {
+	w := newResignedPair(t, false)
+	p, ps := w.replica(t), w.follower.ps
+	must(t, ps.dirs.BeginRepair(p.name, p.topicID, 0))
+	w.leader.led("orders").Log().SetHighWatermark(0) // The leader has restarted from an old checkpoint.
+	w.sync(t)
+	if ps.restoreDirAssignment(p, false); w.home(t) != directory {
+		t.Error("the follower and the high watermark wait for each other")
+	}
+}
+
+func TestUnfinishedCopyThatIsElectedIsOvercompacted(t *testing.T) {
+	w := newPair(t)
+	l := w.replica(t).Log()
+	must(t, l.InheritCompaction(deletion.Compaction{End: 100}, deletion.Unchecked, someRecords(1), 100))
+	if w.publish(elect("orders", 0, self)); !l.DeletionNote().Overcompacted() {
+		t.Error("the leader has not recorded the loss")
+	}
+}
+
+func TestLeaderReportsWhetherItHasTheAwaitedRecords(t *testing.T) {
+	// The leader's high watermark is 60, and its first epoch ends at 70.
+	for end, want := range map[kafka.Offset]bool{70: false, 71: true} {
+		w := newPair(t)
+		w.leader.mustProduce("orders", 10)
+		w.publish(elect("orders", 0, other))
+		p := w.replica(t)
+		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsConsumer)
+		must(t, err)
+		_, err = c.fetch(t.Context())
+		must(t, err)
+		for _, l := range []*storage.Log{p.Log(), c.log} {
+			must(t, l.InheritCompaction(deletion.Compaction{End: end}, deletion.Unchecked, someRecords(1), end))
+		}
+		for !c.committed && !c.log.DeletionNote().Overcompacted() {
+			_, err = c.fetch(t.Context())
+			must(t, err)
+		}
+		w.sync(t)
+		if own, copied := p.Log().DeletionNote().Overcompacted(), c.log.DeletionNote().Overcompacted(); own != want || copied != want {
+			t.Errorf("compaction end %d: the log is overcompacted: %t, and the copy: %t", end, own, copied)
+		}
+	}
+}
+
+func TestRangeRepairInheritsTheCompactionOfItsSource(t *testing.T) {
+	for name, test := range map[string]struct {
+		before func(*testing.T, *pair)
+		loss   bool
+	}{
+		"same history":         {func(*testing.T, *pair) {}, false},
+		"overcompacted source": {func(t *testing.T, w *pair) { w.truncateLeader(t, 61) }, true},
+		"diverged source": {func(t *testing.T, w *pair) {
+			must(t, w.replica(t).Log().TruncateTo(61))
+			w.publish(elect("orders", 0, self))
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newKeyedPair(t)
+			w.publish(topicConfig("orders", "cleanup.policy", "compact"))
+			source, l := w.leader.led("orders").Log(), w.replica(t).Log()
+			compactUncheckpointed(t, source)
+			test.before(t, w)
+			w.publish(&record.PartitionChangeRecord{TopicID: topicID("orders"), Leader: -2, LeaderRecoveryState: -1, Replicas: []kafka.BrokerID{other, self},
+				ISR: []kafka.BrokerID{other, self}, Directories: []kafka.DirectoryID{directoryOf(other), directory}})
+			w.corruptBatch(t, 15, 70, 0xff, 0xff)
+			must(t, l.Inspect(15, 0))
+			w.follower.ps.repairer.RepairAll(t.Context())
+			got, theirs := l.DeletionNote().Compaction, source.DeletionNote().Compaction
+			if l.Corruption() != nil || (got.LossID != theirs.LossID && got.LossEnd > 15) != test.loss || !test.loss && got != theirs {
+				t.Errorf("got %+v from a source with %+v; corruption: %v", got, theirs, l.Corruption())
 			}
 		})
 	}

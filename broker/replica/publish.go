@@ -331,6 +331,10 @@ func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
 
 // reportDirectory reports the log directory that holds a replica to the controllers, if the image has a different one.
 func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Image) {
+	if a.state.Directory(ps.self) == kafka.DirectoryLost && p.Log().DeletionNote().Overcompacted() {
+		ps.dirs.MarkRepairNeeded() // A restart must not make the replica eligible, so restoreDirAssignment decides.
+		return
+	}
 	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
 		ps.dirAssignments.assign(p, dir)
 	}

@@ -127,6 +127,9 @@ func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll f
 		for _, link := range links {
 			link.Close()
 		}
+		if l.DeletionNote().Overcompacted() { // An idle follower must compare a loss that it has inherited with its leader's.
+			ps.fetchers.wake(p)
+		}
 	}, nil
 }
 

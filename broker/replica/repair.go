@@ -76,15 +76,33 @@ func (r *repairs) repairAll(ctx context.Context) {
 	hosted := r.ps.Hosted()
 	for _, p := range hosted {
 		p.skipRemotePrefix() // A broker that has just started could not do this before its metadata was confirmed.
-		p.leaveISRIfOvercompacted()
 	}
-	for _, p := range hosted {
+	var dueMs int64
+	for i, p := range hosted {
+		if i == 0 || r.ps.nowMs() >= dueMs { // Each copy can take hours.
+			r.rebuildOvercompacted(ctx, hosted)
+			dueMs = r.ps.nowMs() + repairScanInterval.Milliseconds()
+		}
 		if ctx.Err() == nil {
-			r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
 			r.maybeRepair(ctx, p)
 		}
 	}
 	maps.DeleteFunc(r.backoffs, func(p *Partition, _ *repairBackoff) bool { return r.ps.known(p.name) != p })
+}
+
+// rebuildOvercompacted updates the eligibility of all replicas, and rebuilds the overcompacted ones. They precede other repairs, because all followers of a
+// partition can be affected at once, and it then rejects acks=all writes.
+func (r *repairs) rebuildOvercompacted(ctx context.Context, hosted []*Partition) {
+	for _, p := range hosted {
+		p.leaveISRIfOvercompacted() // The fetcher could not do this before the metadata was confirmed.
+		r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
+	}
+	for _, p := range hosted {
+		if ctx.Err() == nil && p.overcompacted() {
+			r.maybeRepair(ctx, p)
+			r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
+		}
+	}
 }
 
 // maybeRepair repairs a partition if it is corrupt or lacks its prefix, can be repaired, and is not backing off.

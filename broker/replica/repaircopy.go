@@ -407,7 +407,8 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 		if err != nil || len(records) == 0 {
 			return false, err
 		}
-		if err := appendFrom(replacement, l.DeletionNote().Compaction, records, l.HighWatermark(), nowMs); err != nil {
+		// The leader can still supply any awaited records that l lacks.
+		if err := appendFrom(replacement, l.DeletionNote().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)

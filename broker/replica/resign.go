@@ -114,13 +114,14 @@ func (p *Partition) resign(message string) error {
 // replica whose log is online is also restored if its repair has failed, because it can serve all other records.
 func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
-	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.refused() {
+	if state == nil || state.Directory(ps.self) != kafka.DirectoryLost || state.Leader == ps.self || p.cold.Load() != nil || p.refused() {
 		return
 	}
 	dir, ok := ps.dirs.DirectoryOf(p.name)
 	defective := p.missesPrefix() || p.needsCopy()
 	repaired := !ps.dirs.Repairing(p.name) && !defective && !p.overcompacted() && !p.awaitsPrefixHolder(state.ISR)
-	if ok && (state.Leader == kafka.NoLeader || repaired || repairFailed && defective && p.CheckOnline() == nil) {
+	needed := state.Leader == kafka.NoLeader || !defective && p.overcompactedAnd((*core.Follower).NeededToCommit)
+	if ok && (needed || repaired || repairFailed && defective && p.CheckOnline() == nil) {
 		p.resignedAt = 0
 		ps.dirAssignments.assign(p, dir)
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -78,6 +79,8 @@ func (p *Partition) makeFollower(state *image.Partition) {
 // is served, so that followers can find where their logs diverge from this one.
 func (p *Partition) makeLeader(s core.State) {
 	end := p.Log().LogEnd()
+	// An unfinished copy of a compacted log will never get the records on which its gaps rely. An error has taken the log offline.
+	_ = p.Log().InheritCompaction(deletion.Compaction{}, deletion.Absent, nil, end)
 	p.Log().AssignEpochStart(s.LeaderEpoch, end)
 	nowMs := p.owner.nowMs()
 	p.mu.Lock()

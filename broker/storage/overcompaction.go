@@ -6,9 +6,10 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// InheritCompaction durably records the compaction of the log from which records are about to be appended. committed is that log's high watermark. records
-// may be empty, because a source that has nothing more can also reveal that this log is overcompacted.
-func (l *Log) InheritCompaction(source deletion.Compaction, records []byte, committed kafka.Offset) error {
+// InheritCompaction durably records the compaction of the log from which records are about to be appended. records may be empty, because a source that has
+// nothing more can also reveal that this log is overcompacted. committed is the source's high watermark, which stands for its log end offset if awaited is
+// deletion.Unchecked.
+func (l *Log) InheritCompaction(source deletion.Compaction, awaited deletion.Presence, records []byte, committed kafka.Offset) error {
 	if max(source.End, l.deletions.state.Load().Compaction.End) <= l.LogEnd() {
 		return nil
 	}
@@ -19,7 +20,7 @@ func (l *Log) InheritCompaction(source deletion.Compaction, records []byte, comm
 	}
 	s, end := l.deletionState(), l.LogEnd()
 	old := s.Compaction
-	if old.Awaits(source, end) && lacksAwaited(old, end, records, committed) {
+	if old.Awaits(source, end) && lacksAwaited(old, awaited, end, records, committed) {
 		s.Compaction = old.Truncate(s.Start, end, l.purgeSalt(l.options.NowMs))
 	}
 	if len(records) > 0 {
@@ -35,15 +36,32 @@ func (l *Log) InheritCompaction(source deletion.Compaction, records []byte, comm
 }
 
 // lacksAwaited reports whether a source that has these records after end either stops below c.End, or has a later leader's records there.
-func lacksAwaited(c deletion.Compaction, end kafka.Offset, records []byte, committed kafka.Offset) bool {
+func lacksAwaited(c deletion.Compaction, awaited deletion.Presence, end kafka.Offset, records []byte, committed kafka.Offset) bool {
 	for v, err := range batch.All(records) {
 		if err != nil { // The append reports the error.
-			return false
+			return awaited == deletion.Absent
 		}
 		if v.BaseOffset() < c.End && v.Epoch() > c.Epoch {
 			return true
 		}
 		end = v.EndOffset()
 	}
-	return end == committed && end < c.End
+	return awaited == deletion.Absent || awaited == deletion.Unchecked && end == committed && end < c.End
+}
+
+// inheritCompaction durably records the compaction of the patches' sources. l.appending must be held.
+func (r *SegmentRepair) inheritCompaction(nowMs int64) error {
+	l, s := r.l, r.l.deletionState()
+	for _, p := range r.Patches {
+		to := kafka.EpochOffset{Epoch: l.EpochAt(p.Next - 1), Offset: p.Next}
+		for _, source := range p.Sources {
+			// A log without a later epoch may still fetch the records.
+			diverged := l.LatestEpoch() > source.Epoch && source.PresenceIn(l.EpochEnd(source.Epoch)) == deletion.Absent
+			s.Compaction = s.Compaction.Patch(source, p.From, to, diverged, l.purgeSalt(nowMs))
+		}
+	}
+	if s == l.deletionState() {
+		return nil
+	}
+	return l.storeDeletions(s)
 }

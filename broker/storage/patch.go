@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
@@ -41,6 +42,8 @@ type Patch struct {
 	Size int64
 	// FirstOffset is the base offset in the header of the first corrupt batch if that is plausible, and otherwise From.
 	FirstOffset kafka.Offset
+	// Sources describes the logs that supplied the batches. The caller sets it unless the batches are identical to the corrupt ones.
+	Sources []deletion.Compaction
 
 	repair *SegmentRepair
 	start  int64 // position in the spool

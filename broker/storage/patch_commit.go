@@ -152,6 +152,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	for _, c := range s.corruptions() {
 		err = errors.Join(err, l.markCorrupt(c))
 	}
+	err = errors.Join(err, r.inheritCompaction(nowMs))
 	if purgedEnd > 0 {
 		err = errors.Join(err, l.setPurge(l.deletionState().Purge.Complete(purgedEnd, l.purgeSalt(nowMs))))
 	}

@@ -6,6 +6,7 @@ package core
 import (
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 )
 
@@ -89,6 +90,8 @@ type Compaction struct {
 	Known bool
 	// Cleaned is an offset below which no record has an earlier record with the same key. Purged is above every tombstone and marker that was removed.
 	Cleaned, Purged kafka.Offset
+	// Basis describes the records on which the gaps of the log rely.
+	Basis deletion.Compaction
 }
 
 // Splice describes the batches that would replace a corrupt range, or a prefix of one.

@@ -111,7 +111,7 @@ type FetchRequest struct {
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
 	f.reach(at.End)
 	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
-	if at.Note.FollowerSends(f.leader) || f.lacksValues(at.Note) {
+	if at.Note.FollowerSends(f.leader) || f.lacksValues(at.Note) || at.End < at.Note.Compaction.End {
 		q.Note, q.Noted = at.Note, true
 	}
 	return q, !f.stopped
@@ -125,8 +125,15 @@ func (f *Follower) lacksValues(own deletion.Note) bool {
 // LeaderReportsLosses reports whether a copy of the leader's log would show that it is overcompacted.
 func (f *Follower) LeaderReportsLosses() bool { return f.leaderNotes }
 
-// Matched reports whether the log has been compared with the log of this epoch's leader.
-func (f *Follower) Matched() bool { return f.leader.Known() }
+// Ineligible reports whether a log may lack values that the leader has, unless the leader needs it in the ISR to commit the affected records.
+func (f *Follower) Ineligible(own deletion.Note) bool {
+	return own.Overcompacted() && f.stale || f.lacksValues(own) && !f.leader.Known()
+}
+
+// NeededToCommit reports whether an overcompacted log cannot be rebuilt until the leader's high watermark advances.
+func (f *Follower) NeededToCommit(own deletion.Note) bool {
+	return f.lacksValues(own) && !f.Ineligible(own)
+}
 
 // FetchResponse is the leader's response to a fetch request.
 type FetchResponse struct {
