@@ -55,19 +55,30 @@ func (w *logWriter) round(ctx context.Context) error {
 			b = &logBackup{objects: w.objects, throttle: w.cfg.Throttle, epoch: p.Epoch}
 		}
 		w.backups[p.Key] = b
-		err := b.update(ctx, l, p)
-		if later, leads := l.position(time.Now()); err != nil && leads && later.Start > p.Start { // Records were deleted on purpose during the upload.
-			err = b.update(ctx, l, later)
-		}
-		if err == nil {
-			b.currentAt = began
-		} else if first == nil {
-			if _, leads := l.position(time.Now()); leads { // Otherwise the next leader is responsible.
-				first = fmt.Errorf("%s: %w", l.Log.Partition(), err)
-			}
+		if err := b.updateWhileLeading(ctx, l, p, began); err != nil && first == nil {
+			first = fmt.Errorf("%s: %w", l.Log.Partition(), err)
 		}
 	}
 	return first
+}
+
+// updateWhileLeading updates the backup to position p, which was read at began. It retries once if records were deleted on purpose during the upload.
+func (b *logBackup) updateWhileLeading(ctx context.Context, l Led, p format.Position, began time.Time) error {
+	for retried := false; ; retried = true {
+		err := b.update(ctx, l, p)
+		if err == nil {
+			b.currentAt = began
+			return nil
+		}
+		later, leads := l.position(time.Now())
+		if !leads {
+			return nil // The next leader is responsible.
+		}
+		if retried || later.Start <= p.Start {
+			return err
+		}
+		p = later
+	}
 }
 
 // update brings the backup up to position p. It prunes before it uploads, so that failed attempts do not accumulate objects.
