@@ -38,21 +38,39 @@ func shareRestoreWindow(own *config.Broker) time.Duration {
 // confirmCoordinators passes confirmations to the coordinators until ctx is done.
 func (b *Broker) confirmCoordinators(ctx context.Context) {
 	const timeout, retry = 30 * time.Second, 5 * time.Second
-	own := b.cfg.Node.Broker
 	for {
-		requested, pause := time.Now(), confirmationInterval(own)
-		attempt, cancel := context.WithTimeout(ctx, timeout)
-		c, err := b.confirmMetadata(attempt)
-		if cancel(); err != nil { // Health already reports a broker that cannot reach a controller.
+		pause := confirmationInterval(b.cfg.Node.Broker)
+		if b.confirmCoordinatorsOnce(ctx, timeout) != nil { // Health already reports a broker that cannot reach a controller.
 			pause = min(pause, retry)
-		} else {
-			for _, r := range b.stateLogs {
-				r.Confirm(c.NowMs, confirmationLifetime(own)-time.Since(requested))
-			}
-			periodic.CoordinatorConfirmation.Done()
 		}
 		if !clock.Sleep(ctx, pause) {
 			return
+		}
+	}
+}
+
+func (b *Broker) confirmCoordinatorsOnce(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	requested := time.Now()
+	c, err := b.confirmMetadata(ctx)
+	if err != nil {
+		return err
+	}
+	for _, r := range b.stateLogs {
+		r.Confirm(c.NowMs, c.MaxLagMs, confirmationLifetime(b.cfg.Node.Broker)-time.Since(requested))
+	}
+	periodic.CoordinatorConfirmation.Done()
+	return nil
+}
+
+// initCoordinatorTime gives the coordinators a time before the broker serves clients, because state with the timestamps of a slow clock would expire early.
+// Without a confirmation, the last metadata record is the only evidence of another clock.
+func (b *Broker) initCoordinatorTime(ctx context.Context, withoutQuorum bool) {
+	const timeout = 2 * time.Second
+	if withoutQuorum || b.confirmCoordinatorsOnce(ctx, timeout) != nil {
+		for _, r := range b.stateLogs {
+			r.AssumeTime(max(time.Now().UnixMilli(), b.visible.Load().At().TimestampMs))
 		}
 	}
 }

@@ -22,11 +22,21 @@ func (c skewedClock) Now() time.Time { return c.Clock.Now().Add(c.skew) }
 
 // Offsets are retained for 7 days. One coordinator accepts the commit, and another one expires it.
 func TestOffsetsExpireByConfirmedTime(t *testing.T) {
-	for name, skews := range map[string][2]time.Duration{
-		"correct clocks":                {0, 0},
-		"second clock is a year ahead":  {0, 365 * day},
-		"first clock is a year behind":  {-365 * day, 0},
-		"second clock is a year behind": {0, -365 * day},
+	const year = 365 * day
+	confirm := func(g *Groups) { g.Confirm(time.Now().UnixMilli(), 0, time.Minute) }
+	for name, tc := range map[string]struct {
+		first, second time.Duration
+		beforeCommit  func(*Groups)
+	}{
+		"correct clocks":                {0, 0, confirm},
+		"second clock is a year ahead":  {0, year, confirm},
+		"first clock is a year behind":  {-year, 0, confirm},
+		"second clock is a year behind": {0, -year, confirm},
+		"slow clock with one peer":      {-year, 0, func(g *Groups) { g.Confirm(time.Now().Add(-year).UnixMilli(), year.Milliseconds(), time.Minute) }},
+		"the only peer is fast":         {0, 0, func(g *Groups) { g.Confirm(time.Now().UnixMilli(), (day / 2).Milliseconds(), time.Minute) }},
+		"slow clock without a quorum":   {-year, 0, func(g *Groups) { g.AssumeTime(time.Now().UnixMilli()) }},
+		"assumed time comes too late":   {-year, 0, func(g *Groups) { confirm(g); g.AssumeTime(1) }},
+		"assumed time is corrected":     {0, 0, func(g *Groups) { g.AssumeTime(time.Now().Add(year).UnixMilli()); confirm(g) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -37,15 +47,14 @@ func TestOffsetsExpireByConfirmedTime(t *testing.T) {
 					synctest.Wait()
 					return g
 				}
-				confirm := func(g *Groups) { g.Confirm(time.Now().UnixMilli(), time.Minute) }
-				g := start(skews[0])
-				confirm(g)
+				g := start(tc.first)
+				tc.beforeCommit(g)
 				if code := g.commit("g", "orders", 0, 9); code != errcode.None {
 					t.Fatal(code)
 				}
 				g.Close()
 
-				g = start(skews[1])
+				g = start(tc.second)
 				expectAfter := func(wait time.Duration, when string, want int64) {
 					t.Helper()
 					time.Sleep(wait)

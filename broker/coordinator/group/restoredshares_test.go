@@ -98,7 +98,7 @@ func TestShareGroupPositionAfterTopicRestore(t *testing.T) {
 	outage := func(r *restoreFixture) { r.RequireConfirmation(); time.Sleep(2 * restoreWindow) }
 	recovered := func(r *restoreFixture) {
 		outage(r)
-		r.Confirm(time.Now().UnixMilli(), time.Hour)
+		r.Confirm(time.Now().UnixMilli(), 0, time.Hour)
 		time.Sleep(time.Minute)
 	}
 	const byConfig = -1 // the group starts according to share.auto.offset.reset
