@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/quorum/core"
 	"kvorum/quorum/skew"
 )
 
@@ -23,6 +24,8 @@ const (
 	clockReportTimeout = 2 * maxFetchWait
 	// maxClockReports limits the number of nodes whose clocks are remembered.
 	maxClockReports = 1000
+	// earliestMs is a time that every clock has reached, and by which nothing has expired.
+	earliestMs = 1
 )
 
 // clockReports holds the wall clocks and problems of the nodes that fetch the metadata log from this controller. It is safe for concurrent use.
@@ -43,7 +46,7 @@ type clockReport struct {
 	problems []problem.Problem
 }
 
-// record remembers the clock in a Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
+// record remembers the clock in another node's Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
 func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now time.Time) {
 	report := clockReport{received: now, problems: protocol.RelayedProblems(req)}
 	report.nowMs, report.hasClock = protocol.WallClock(req)
@@ -54,18 +57,28 @@ func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now tim
 	}
 	if report.skew = r.byNode[node].skew; report.hasClock {
 		report.skew.Observe(report.nowMs, now)
+		r.peer.Store(&report)
 	}
-	if _, known := r.byNode[node]; node >= 0 && (known || len(r.byNode) < maxClockReports) {
+	if _, known := r.byNode[node]; known || len(r.byNode) < maxClockReports {
 		r.byNode[node] = report
 	}
 }
 
-// peerMs returns a time that another node has recently reported, or 0.
-func (r *clockReports) peerMs(now time.Time) int64 {
-	if report := r.peer.Load(); report != nil && now.Sub(report.received) <= clockReportTimeout {
-		return report.nowMs
+// peerMs returns a time that another node's clock has reached. It returns 0 if the only voter has no recent report, and must trust its own clock.
+func (r *clockReports) peerMs(self kafka.NodeID, state *core.State, now time.Time) int64 {
+	switch report := r.peer.Load(); {
+	case report != nil && now.Sub(report.received) <= clockReportTimeout:
+		return max(report.nowMs, earliestMs)
+	case state.Leader >= 0 && state.Leader != self: // A standby receives no reports, but the active controller dates the records.
+		return max(state.Image.At().TimestampMs, earliestMs)
+	case hasSeveralVoters(state):
+		return earliestMs
 	}
 	return 0
+}
+
+func hasSeveralVoters(state *core.State) bool {
+	return state.Voters != nil && len(state.Voters.Voters) > 1
 }
 
 // read returns the current times of the other nodes, and whether any node has fetched recently.
@@ -89,10 +102,10 @@ func (c *Controller) confirmMetadata(ctx context.Context, from origin, r *protoc
 	}
 	self, now, state := c.cfg.Core.Self, time.Now(), c.State()
 	clocks, fetched := c.clocks.read(now)
-	if q.Node == self && !fetched && state.Active && state.Voters != nil && len(state.Voters.Voters) > 1 {
+	if q.Node == self && !fetched && state.Active && hasSeveralVoters(state) {
 		return protocol.Failure(r, errcode.New(errcode.RequestTimedOut, "no other node has reported its clock to controller %d yet", self))
 	}
-	clocks = slices.DeleteFunc(clocks, func(c protocol.NodeClock) bool { return c.Node == q.Node || c.Node == self })
+	clocks = slices.DeleteFunc(clocks, func(c protocol.NodeClock) bool { return c.Node == q.Node })
 	if q.Node != self {
 		clocks = append(clocks, protocol.NodeClock{Node: self, NowMs: now.UnixMilli()})
 	}

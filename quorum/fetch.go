@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/core"
 )
@@ -32,9 +31,8 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 	if req.Version >= 15 {
 		replica = kafka.NodeID(req.ReplicaState.ID)
 	}
-	c.clocks.record(replica, req, time.Now())
-	if nowMs, ok := protocol.WallClock(req); ok && replica >= 0 && replica != c.cfg.Core.Self {
-		c.clocks.peer.Store(&clockReport{received: time.Now(), nowMs: nowMs})
+	if replica >= 0 && replica != c.cfg.Core.Self {
+		c.clocks.record(replica, req, time.Now())
 	}
 	deadline := time.Now().Add(min(maxFetchWait, time.Duration(req.MaxWaitMillis)*time.Millisecond))
 	result := kmsg.NewFetchResponseTopicPartition()

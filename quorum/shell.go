@@ -328,7 +328,7 @@ func (c *Controller) handleFetches(first core.Fetched) error {
 // step feeds one event to the core and executes the resulting effects.
 func (c *Controller) step(ev core.Event) error {
 	now := time.Now()
-	c.core.SetWallClock(c.wallAheadMs(now), c.clocks.peerMs(now))
+	c.core.SetWallClock(c.wallAheadMs(now), c.clocks.peerMs(c.cfg.Core.Self, c.State(), now))
 	out, err := c.core.Step(c.steady.Ms(now), ev)
 	c.recordViolations(out.Violations)
 	for _, n := range out.Notes {

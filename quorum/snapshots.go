@@ -183,7 +183,7 @@ func (s *snapshotCatalog) extraSnapshotBytes() int64 {
 }
 
 func (c *Controller) dropOldSnapshots() {
-	if err := c.snapshots.clean(c.log.Store()); err != nil {
+	if err := c.snapshots.clean(c.log.Store(), c.clocks.peerMs(c.cfg.Core.Self, c.State(), time.Now())); err != nil {
 		c.logger.Error("failed to delete old snapshots", "error", err)
 	}
 }
@@ -221,11 +221,15 @@ func (s *snapshotCatalog) save(state *core.State) error {
 	return nil
 }
 
-// clean deletes the snapshots that exceed retention, and the log prefix that only those snapshots needed.
-func (s *snapshotCatalog) clean(store *metadatalog.Store) error {
+// clean deletes the snapshots that exceed retention, and the log prefix that only those snapshots needed. Unless peerMs is 0, a snapshot must
+// be too old at that time as well, so that one fast clock does not erase the metadata history.
+func (s *snapshotCatalog) clean(store *metadatalog.Store, peerMs int64) error {
 	dir := s.dir.Load()
 	now := min(s.steady.Ms(time.Now()), time.Now().UnixMilli()) // Either clock may be ahead: one since startup, the other since a jump.
 	retention := snapshot.Retention{MaxBytes: s.cfg.RetentionBytes, MaxAgeMs: s.cfg.Retention.Milliseconds()}
+	if peerMs != 0 && retention.MaxAgeMs >= 0 {
+		retention.MaxAgeMs += max(now-peerMs, 0)
+	}
 	for len(dir.List()) > 1 {
 		start, deleted, err := dir.Expire(retention, now, store.LogBytes())
 		if err != nil || !deleted {
