@@ -23,6 +23,8 @@ type Abandoned struct {
 	*objects
 	topic *Topic
 	last  int
+	// settled is a time after which every coordinator has received a confirmation. Until the next one, it can use the time of a fast clock.
+	settled time.Time
 }
 
 // NewAbandoned returns the workload for a topic.
@@ -44,11 +46,14 @@ func (w *Abandoned) abandon(ctx context.Context, client *kgo.Client) {
 	} else {
 		err = kadm.NewClient(client).CommitAllOffsets(ctx, name, kadm.OffsetsFromRecords(kgo.Record{Topic: w.topic.Name}))
 	}
-	if err != nil || w.cluster.ClockWrongSince(began) {
+	if err != nil {
 		return
 	}
-	lifetime := model.Lifetime{ExistsUntil: began.Add(age.Week - time.Second)}
-	if time.Since(began) < retryTime {
+	var lifetime model.Lifetime
+	if !offsetsMayHaveExpired(w.cluster, began) {
+		lifetime.ExistsUntil = began.Add(age.Week - time.Second)
+	}
+	if time.Since(began) < retryTime && !w.cluster.ClockWrongSince(w.settled) {
 		lifetime.GoneAfter = time.Now().Add(age.Week + age.Day)
 	}
 	w.lifetimes[name] = lifetime
@@ -86,5 +91,6 @@ func (w *Abandoned) Audit(ctx context.Context) {
 		}
 		return present, err
 	})
+	w.settled = began.Add(-ProgressTimeout)
 	w.cluster.Site.Timeline.Note("audit", "%d abandoned groups", len(w.lifetimes))
 }

@@ -28,14 +28,13 @@ const WrongToken timeline.Check = "delegation-token"
 type Tokens struct {
 	*objects
 	// swept is false for a binary that removes expired tokens only once in a real hour.
-	swept   bool
-	latest  kadm.DelegationToken
-	audited time.Time
+	swept  bool
+	latest kadm.DelegationToken
 }
 
 // NewTokens returns the workload.
 func NewTokens(ts *Topics) *Tokens {
-	return &Tokens{objects: newObjects(ts), swept: ts.Cluster.Features().Hooks, audited: time.Now()}
+	return &Tokens{objects: newObjects(ts), swept: ts.Cluster.Features().Hooks}
 }
 
 // Run implements Workload.
@@ -109,12 +108,6 @@ func (w *Tokens) checkDate(name string, date, sent time.Time, period time.Durati
 func (w *Tokens) Audit(ctx context.Context) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.cluster.ClockWrongSince(w.audited) { // Tokens expire by the controller's own clock.
-		for id, lifetime := range w.lifetimes {
-			w.lifetimes[id] = model.Lifetime{GoneAfter: lifetime.GoneAfter}
-		}
-	}
-	w.audited = time.Now()
 	w.compareMetadata(ctx, "delegation tokens", func(ctx context.Context, broker kmsg.Requestor) (map[string]bool, error) {
 		response, err := kmsg.NewPtrDescribeDelegationTokenRequest().RequestWith(ctx, broker)
 		if err != nil {
