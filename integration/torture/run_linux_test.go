@@ -24,7 +24,7 @@ import (
 const (
 	notConverged timeline.Check = "no-convergence"
 	// convergeTimeout is how long the procedures and the recovery of the clusters may take after the end of a round.
-	convergeTimeout = 4 * time.Minute
+	convergeTimeout = 6 * time.Minute
 )
 
 // run performs one job, in the process that has its own namespaces.

@@ -34,7 +34,7 @@ type HealthWatch struct {
 
 // Run samples the health until the context ends.
 func (w *HealthWatch) Run(ctx context.Context) {
-	c, previous := w.Cluster, ""
+	c, previous, lapses := w.Cluster, "", map[site.Problem]int{}
 	for clock.Sleep(ctx, healthInterval) {
 		asked := time.Now()
 		h := c.Health(ctx)
@@ -43,7 +43,9 @@ func (w *HealthWatch) Run(ctx context.Context) {
 			c.Site.Timeline.Note(c.Name, "%v", h)
 		}
 		for _, p := range c.Problems(asked) {
-			if h.Healthy && (p.Warning == "" || !h.Mentions(p.Warning)) {
+			if !h.Healthy || p.Warning != "" && h.Mentions(p.Warning) {
+				delete(lapses, p)
+			} else if lapses[p]++; lapses[p] > p.Lapses {
 				c.Site.Timeline.Fail(FalselyHealthy, "health does not report that %s", p.Description)
 			}
 		}

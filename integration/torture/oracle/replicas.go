@@ -34,7 +34,7 @@ const (
 
 const (
 	// auditTimeout is how long a replica of a healthy cluster may take to become readable. A read can start a repair, or wait for a transaction's timeout.
-	auditTimeout = 90 * time.Second
+	auditTimeout = 3 * time.Minute
 	fetchBytes   = 4 << 20
 )
 

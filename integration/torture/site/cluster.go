@@ -12,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/plan"
@@ -33,14 +32,12 @@ type Cluster struct {
 
 	credentials credentials
 
-	mu        sync.Mutex
-	nodes     []*Node
-	problems  []*Problem
-	suspended bool     // see SuspendProblems
-	gaps      []string // see AllowGaps
-	// At most one node has a wrong clock.
-	wrongClock     *Node
-	clockCorrected time.Time
+	mu         sync.Mutex
+	nodes      []*Node
+	problems   []*Problem
+	suspended  bool     // see SuspendProblems
+	gaps       []string // see AllowGaps
+	clockSteps []*clockStep
 }
 
 // Roles is a value of process.roles.

@@ -17,7 +17,6 @@ import (
 
 	"kvorum/integration/kit/disk"
 	"kvorum/integration/torture/age"
-	"kvorum/internal/clock/jump"
 )
 
 // MetadataDir is the directory of the metadata log, on a node's first disk.
@@ -126,7 +125,7 @@ func (n *Node) Install() {
 		configs["kvorum.balancer.mode"] = "auto"
 	}
 	n.Configure(configs)
-	n.SetClock(0)
+	n.setClock(0)
 }
 
 // Configure sets configs in server.properties, and removes those with an empty value.
@@ -161,27 +160,6 @@ func (s *Site) ReadProperties(path string) map[string]string {
 	}
 	return entries
 }
-
-// SetClock sets the offset of the server's wall clock, if its binary has hooks.
-func (n *Node) SetClock(offset time.Duration) {
-	c := n.Cluster
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.Site.Must(jump.Set(n.clockFile(), offset)); offset != 0 {
-		c.wrongClock = n
-	} else if c.wrongClock == n {
-		c.wrongClock, c.clockCorrected = nil, time.Now()
-	}
-}
-
-// ClockWrongSince reports whether any node's clock has been wrong after a time.
-func (c *Cluster) ClockWrongSince(t time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.wrongClock != nil || c.clockCorrected.After(t)
-}
-
-func (n *Node) clockFile() string { return filepath.Join(n.Dir, "clock") }
 
 // Erase removes all files.
 func (d Disk) Erase() error {

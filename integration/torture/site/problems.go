@@ -17,6 +17,8 @@ type Problem struct {
 	Warning string
 	// Node, if set, limits the problem to the time for which the node belongs to the cluster.
 	Node *Node
+	// Lapses is the number of consecutive checks that may overlook the problem.
+	Lapses int
 
 	since time.Time
 }

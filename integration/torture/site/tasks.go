@@ -4,19 +4,23 @@ package site
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"kvorum/internal/clock"
 )
 
-// Retry repeats an attempt until it succeeds or the context ends. It returns the last error that the context has not caused.
+// Retry repeats an attempt until it succeeds or the context ends. Its error includes the last one that the context has not caused.
 // The pauses grow, because commands that wait out a long fault would take CPU time from the cluster.
 func Retry(ctx context.Context, attempt func() error) error {
 	err := attempt()
 	for pause := time.Second; err != nil && clock.Sleep(ctx, pause); pause = min(pause+time.Second/2, 4*time.Second) {
 		if latest := attempt(); latest == nil || ctx.Err() == nil {
 			err = latest
+		} else {
+			err = errors.Join(err, fmt.Errorf("the last attempt was interrupted: %w", latest))
 		}
 	}
 	return err

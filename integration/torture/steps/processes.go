@@ -63,8 +63,12 @@ func (s step) stepClock(ctx context.Context) error {
 		return errSkipped
 	}
 	defer s.clockFault.Unlock()
-	offset := plan.Pick(s.rand, 5*time.Second, 2*age.Week, 3*time.Hour) * plan.Pick[time.Duration](s.rand, -1, 1)
-	s.node.SetClock(offset)
-	defer s.node.SetClock(0)
+	const toleratedSkew = 5 * time.Second
+	offset := plan.Pick(s.rand, toleratedSkew, 2*age.Week, 3*time.Hour) * plan.Pick[time.Duration](s.rand, -1, 1)
+	defer s.node.StepClock(offset)()
+	if offset.Abs() > toleratedSkew {
+		// Each new active controller needs some seconds to measure the clocks.
+		defer s.node.Cluster.Expect(site.Problem{Description: s.node.String() + " has a wrong clock", Warning: "clock-", Node: s.node, Lapses: 2})()
+	}
 	return s.hold(ctx, fmt.Sprintf("%v by %v", s.node, offset))
 }

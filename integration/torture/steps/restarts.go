@@ -31,7 +31,7 @@ var needCurrentRelease = []string{"retention", "trim", "mirror-pause", "mirror-o
 // hasTime reports whether a procedure may start, or continue with another node. The rest of the round's time is for completing what has been started.
 func hasTime(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
-	return !limited || time.Until(deadline) > 200*time.Second
+	return !limited || time.Until(deadline) > 320*time.Second
 }
 
 // inTurn runs a procedure that changes the nodes of the main cluster when the previous one has ended.

@@ -23,7 +23,7 @@ type Abandoned struct {
 	*objects
 	topic *Topic
 	last  int
-	// settled is a time after which every coordinator has received a confirmation. Until the next one, it can use the time of a fast clock.
+	// settled is a time after which every coordinator has received a confirmation. Until the next one, it can use the time of a wrong clock.
 	settled time.Time
 }
 
@@ -49,12 +49,10 @@ func (w *Abandoned) abandon(ctx context.Context, client *kgo.Client) {
 	if err != nil {
 		return
 	}
-	var lifetime model.Lifetime
-	if !offsetsMayHaveExpired(w.cluster, began) {
-		lifetime.ExistsUntil = began.Add(age.Week - time.Second)
-	}
-	if time.Since(began) < retryTime && !w.cluster.ClockWrongSince(w.settled) {
-		lifetime.GoneAfter = time.Now().Add(age.Week + age.Day)
+	slow, fast := w.cluster.ClockErrors(w.settled)
+	lifetime := model.Lifetime{ExistsUntil: began.Add(age.Week - time.Second - slow)}
+	if time.Since(began) < retryTime {
+		lifetime.GoneAfter = time.Now().Add(age.Week + age.Day + fast)
 	}
 	w.lifetimes[name] = lifetime
 }
@@ -91,6 +89,6 @@ func (w *Abandoned) Audit(ctx context.Context) {
 		}
 		return present, err
 	})
-	w.settled = began.Add(-ProgressTimeout)
+	w.settled = began.Add(-2 * age.Week)
 	w.cluster.Site.Timeline.Note("audit", "%d abandoned groups", len(w.lifetimes))
 }

@@ -70,9 +70,10 @@ func (ts *Topics) Named(name string) *Topic {
 }
 
 // offsetsMayHaveExpired takes the time at which a group last sent a commit that was acknowledged. The guarantee lets a coordinator with a slow clock
-// write offsets that expire early.
+// and a delayed confirmation write offsets that expire early.
 func offsetsMayHaveExpired(c *site.Cluster, active time.Time) bool {
-	return time.Since(active) >= age.Week || c.ClockWrongSince(active)
+	slow, _ := c.ClockErrors(active)
+	return time.Since(active) >= age.Week-slow
 }
 
 // Group is a consumer group whose members come and go. Together, they must skip no record, and the cluster must lose none of their commits.

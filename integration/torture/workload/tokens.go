@@ -97,9 +97,10 @@ func (w *Tokens) expect(expiry time.Time) {
 	w.lifetimes[w.latest.TokenID] = lifetime
 }
 
-// checkDate requires a date to be a period after the request, if all clocks were right.
+// checkDate requires a date to be a period after the request, by any node's clock.
 func (w *Tokens) checkDate(name string, date, sent time.Time, period time.Duration) {
-	if at := date.Add(-period); (sent.Sub(at) > time.Second || time.Until(at) > time.Second) && !w.cluster.ClockWrongSince(sent) {
+	slow, fast := w.cluster.ClockErrors(sent)
+	if at := date.Add(-period); sent.Sub(at) > slow+time.Second || time.Until(at) > fast+time.Second {
 		w.cluster.Site.Timeline.Fail(WrongToken, "the %s time of token %s is %v after the request, and not %v", name, w.latest.TokenID, date.Sub(sent), period)
 	}
 }

@@ -53,7 +53,8 @@ func (s Spec) Deletes() bool { return !s.Compacted || s.Retention != model.Forev
 func (s Spec) Configs() map[string]*string {
 	number := func(n int64) *string { return new(fmt.Sprint(n)) }
 	configs := map[string]*string{
-		"segment.ms": number(segmentAge.Milliseconds()), "retention.ms": number(s.Retention.Ms), "retention.bytes": number(s.Retention.Bytes),
+		"segment.ms": number(segmentAge.Milliseconds()), "segment.jitter.ms": number(segmentAge.Milliseconds() / 8),
+		"retention.ms": number(s.Retention.Ms), "retention.bytes": number(s.Retention.Bytes),
 	}
 	switch {
 	case s.Tiered:
