@@ -215,3 +215,15 @@ func TestLogWithCorruptRecordsIsNotPruned(t *testing.T) {
 		t.Errorf("got the tasks %v, want none", w.tasks)
 	}
 }
+
+func TestSnapshotFromAFastClockIsRewrittenOnce(t *testing.T) {
+	w, topic := newWorld(t), kafka.TopicID{1}
+	w.topic(topic, 1)
+	w.nowMs = 1 << 40
+	w.put(Op{Type: Initialize, Part: Part{"g", topic, 0}})
+	w.nowMs = 1000
+	w.step(logcore.Loaded{})
+	if w.advance(10 * w.config.ColdMs); len(w.log) != 2 || !slices.Contains(w.tasks, any(Prune{1})) {
+		t.Errorf("got %d records and tasks %v, want 2 records of which the first is pruned", len(w.log), w.tasks)
+	}
+}
