@@ -142,6 +142,8 @@ func (t *step) resume() {
 		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
 			t.out.Tasks = append(t.out.Tasks, e.markers())
+		case e.open() && t.env.ConfirmedMs() == 0: // Before the first confirmation, the time may come from any node's fast clock.
+			t.startTimeout(e, int64(e.timeoutMs))
 		case e.open():
 			// The wall clock may have been set back, so never wait longer than the full timeout.
 			left := e.startMs + int64(e.timeoutMs) - t.env.WallMs

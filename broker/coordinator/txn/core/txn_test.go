@@ -365,6 +365,10 @@ func TestTimeouts(t *testing.T) {
 		if want := min(max(4000-jump, 1), 5000); after != want {
 			t.Errorf("after a clock jump of %d ms: %d ms remain, want %d", jump, after, want)
 		}
+		env.UnconfirmedMs = env.WallMs
+		if after := w.replayed().Step(env, 0, logcore.Loaded{}).Timers[0].AtMs - env.NowMs; after != 5000 {
+			t.Errorf("after a clock jump of %d ms without a confirmation: %d ms remain, want the full timeout", jump, after)
+		}
 	}
 	w := newWorld(t, 2)
 	forever := initialized(NoProducer)
