@@ -57,10 +57,15 @@ func (c Compaction) Patch(source Compaction, from kafka.Offset, to kafka.EpochOf
 	if !diverged {
 		c = c.Extend(source.End, source.Epoch)
 	}
-	if diverged || source.LossEnd > from && source.LossID != c.LossID {
+	if c.PatchLoses(source, from, diverged) {
 		c = c.Extend(to.Offset, to.Epoch).lose(to.Offset, salt)
 	}
 	return c
+}
+
+// PatchLoses reports whether a source's version of the offsets from an offset on may lack values that this log had.
+func (c Compaction) PatchLoses(source Compaction, from kafka.Offset, diverged bool) bool {
+	return source.End > from && (diverged || source.LossEnd > from && source.LossID != c.LossID)
 }
 
 // Copying returns the Compaction of a log that appends another log's records from an offset on.

@@ -29,6 +29,8 @@ type attempt struct {
 	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
 	skip  core.Range
 	force bool
+	// lossless is true if a source whose version may lack values counts as lacking the range.
+	lossless bool
 	// vacant lists offsets that no source can vouch for, but that the corrupt bytes show to be a gap.
 	vacant  []core.Range
 	nowMs   int64
@@ -58,8 +60,28 @@ type filling struct {
 	transactions transactions
 }
 
-// fill fills a patch as far as that is safe.
+// fill fills a patch as far as that is safe. It uses a version that may lack values only if no other source can have the range. Rejecting the last copy
+// would lose its other values too, and its replica could not be rebuilt from this corrupt log.
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
+	f, err := a.fillCompatible(ctx, p)
+	if err != nil || f.Identical() || !slices.ContainsFunc(f.Sources, func(c core.Compaction) bool { return p.Loses(c.Basis) }) {
+		return f, err
+	}
+	strict := &attempt{log: a.log, own: a.own, sources: a.sources, failures: a.failures, nowMs: a.nowMs, lossless: true}
+	f, err = strict.fillCompatible(ctx, p)
+	a.fetched += strict.fetched
+	switch {
+	case err != nil, p.Complete(), f.incompatible:
+		return f, err
+	case f.blocked.Silent && !a.force:
+		f.blocked.SilentInSync = true // A coordinator must not skip the values that the rejected source has.
+		return f, nil
+	}
+	return a.fillCompatible(ctx, p)
+}
+
+// fillCompatible fills a patch with a version that suits the log's state of compaction.
+func (a *attempt) fillCompatible(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
 	if err == nil && len(f.lost) > 0 && !f.blocked.Silent && !f.blocked.Conflict {
 		filled := f.offered > 0 && f.offered == p.Bytes && !f.unlike
@@ -144,6 +166,9 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 			reply, a.failures[s.Name] = read(ctx, s, p, at, int(size))
 		}
 		a.fetched += int64(len(reply.Records))
+		if a.lossless && p.Loses(reply.Compaction.Basis) {
+			reply = Reply{Answer: core.Lacks, Next: p.To}
+		}
 		o := offerOf(reply, p, at)
 		o.InSync = s.InSync
 		if offers, replies = append(offers, o), append(replies, reply); o.Supplies(at) {

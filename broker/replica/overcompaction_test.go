@@ -3,8 +3,11 @@ package replica
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -24,14 +27,19 @@ func compactUncheckpointed(t *testing.T, l *storage.Log) {
 }
 
 // newKeyedPair returns a pair with 150 committed records. Offset 60 has a key of its own, and survives compaction.
-func newKeyedPair(t *testing.T) *pair {
+func newKeyedPair(t *testing.T) *pair { return newVersionedPair(t, 1) }
+
+// newVersionedPair is newKeyedPair with n values of that key in one batch.
+func newVersionedPair(t *testing.T, n int) *pair {
 	w := newPair(t)
 	w.publish(topicConfig("orders", "internal.segment.bytes", "600"))
 	b := batch.NewBuilder(batch.Compression{})
-	b.Add(1000, []byte("unique"), []byte("value"))
+	for range n {
+		b.Add(1000, []byte("unique"), []byte("value"))
+	}
 	in := []ProducePartition{{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0)}}
 	must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: 1000}, in, nil)[0].Err)
-	w.leader.mustProduce("orders", 9)
+	w.leader.mustProduce("orders", 10-n)
 	for range 8 {
 		w.leader.mustProduce("orders", 10)
 	}
@@ -164,6 +172,40 @@ func TestOvercompactedFollowerReturnsIfItsCopyNeedsTheHighWatermarkToAdvance(t *
 	}
 }
 
+func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
+	for _, leader := range []kafka.BrokerID{kafka.NoLeader, other} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newKeyedPair(t)
+			ps, slow := w.follower.ps, tp("slow", 0)
+			w.publish(topic("slow"), partition("slow", 0, other, self), isr("slow", 0, other))
+			for range 200 {
+				w.leader.mustProduce("slow", 100)
+			}
+			must(t, ps.dirs.BeginRepair(slow, ps.getOpen(slow).topicID, 0))
+			ps.moveRate.Store(0)
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				w.repairs.repairAll(t.Context())
+			}()
+			synctest.Wait()
+			compactUncheckpointed(t, w.replica(t).Log())
+			w.truncateLeader(t, 61)
+			if w.publish(isr("orders", 0, other), placed(kafka.DirectoryLost, leader)); leader == other {
+				w.sync(t)
+			}
+			ps.moveRate.Store(500)
+			time.Sleep(time.Minute)
+			if synctest.Wait(); w.home(t) != directory || w.replica(t).stale() || !ps.dirs.Repairing(slow) {
+				t.Errorf("leader %d: the follower did not become eligible during the other copy", leader)
+			}
+			if <-done; ps.dirs.Repairing(slow) {
+				t.Errorf("leader %d: the other copy did not finish", leader)
+			}
+		})
+	}
+}
+
 func TestUnfinishedCopyThatIsElectedIsOvercompacted(t *testing.T) {
 	w := newPair(t)
 	l := w.replica(t).Log()
@@ -198,31 +240,37 @@ func TestLeaderReportsWhetherItHasTheAwaitedRecords(t *testing.T) {
 	}
 }
 
-func TestRangeRepairInheritsTheCompactionOfItsSource(t *testing.T) {
+func TestRangeRepairInheritsALossOnlyFromTheLastSource(t *testing.T) {
 	for name, test := range map[string]struct {
 		before func(*testing.T, *pair)
 		loss   bool
 	}{
 		"same history":         {func(*testing.T, *pair) {}, false},
-		"overcompacted source": {func(t *testing.T, w *pair) { w.truncateLeader(t, 61) }, true},
+		"overcompacted source": {func(t *testing.T, w *pair) { w.truncateLeader(t, 62) }, true},
 		"diverged source": {func(t *testing.T, w *pair) {
-			must(t, w.replica(t).Log().TruncateTo(61))
+			must(t, w.replica(t).Log().TruncateTo(62))
 			w.publish(elect("orders", 0, self))
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newKeyedPair(t)
+			w := newVersionedPair(t, 2)
 			w.publish(topicConfig("orders", "cleanup.policy", "compact"))
 			source, l := w.leader.led("orders").Log(), w.replica(t).Log()
 			compactUncheckpointed(t, source)
 			test.before(t, w)
+			w.corruptBatch(t, 60, 70, 0xff, 0xff)
+			must(t, l.Inspect(60, 0))
+			repairer := w.follower.ps.repairer
+			_, err := repairer.Resolve(t.Context(), l, 60)
+			if _, waits := repairer.Find(l, func(d repair.Damage) bool { return d.State == repair.Waiting }); waits != test.loss || waits != (err != nil) {
+				t.Fatalf("the repair waits for the unreachable third replica: %t, %v", waits, err)
+			}
 			w.publish(&record.PartitionChangeRecord{TopicID: topicID("orders"), Leader: -2, LeaderRecoveryState: -1, Replicas: []kafka.BrokerID{other, self},
 				ISR: []kafka.BrokerID{other, self}, Directories: []kafka.DirectoryID{directoryOf(other), directory}})
-			w.corruptBatch(t, 15, 70, 0xff, 0xff)
-			must(t, l.Inspect(15, 0))
-			w.follower.ps.repairer.RepairAll(t.Context())
+			_, err = repairer.Resolve(t.Context(), l, 60)
+			must(t, err)
 			got, theirs := l.DeletionNote().Compaction, source.DeletionNote().Compaction
-			if l.Corruption() != nil || (got.LossID != theirs.LossID && got.LossEnd > 15) != test.loss || !test.loss && got != theirs {
+			if l.Corruption() != nil || (got.LossID != theirs.LossID && got.LossEnd > 60) != test.loss || !test.loss && got != theirs {
 				t.Errorf("got %+v from a source with %+v; corruption: %v", got, theirs, l.Corruption())
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"kvorum/broker/replica/core"
@@ -22,6 +23,8 @@ import (
 type repairs struct {
 	ps       *Partitions
 	backoffs map[*Partition]*repairBackoff
+	// interrupted is true if a copy was stopped in favor of an overcompacted replica.
+	interrupted bool
 }
 
 // repairBackoff is the retry backoff of one replica.
@@ -34,6 +37,9 @@ type repairBackoff struct {
 
 // failed reports whether an attempt has failed. b may be nil.
 func (b *repairBackoff) failed() bool { return b != nil && b.backoffMs > 0 }
+
+// waits reports whether it is too early for another attempt. b may be nil.
+func (b *repairBackoff) waits(nowMs int64) bool { return b != nil && nowMs < b.untilMs }
 
 // resignedRecently returns core.CorruptLeader.Resigned. b may be nil.
 func (b *repairBackoff) resignedRecently(nowMs int64) bool {
@@ -53,6 +59,9 @@ const (
 
 // errLeaderChanged stops a copy from fetching because the leader has changed or may have changed. The copy continues with the new leader.
 var errLeaderChanged = errors.New("the partition leader has changed")
+
+// errInterrupted stops a copy until the overcompacted replicas have been rebuilt. The copy keeps its records.
+var errInterrupted = errors.New("another replica must be rebuilt first")
 
 // runRepairs repairs corrupt replicas until ctx is done.
 func (ps *Partitions) runRepairs(ctx context.Context) {
@@ -78,13 +87,16 @@ func (r *repairs) repairAll(ctx context.Context) {
 		p.skipRemotePrefix() // A broker that has just started could not do this before its metadata was confirmed.
 	}
 	var dueMs int64
-	for i, p := range hosted {
-		if i == 0 || r.ps.nowMs() >= dueMs { // Each copy can take hours.
-			r.rebuildOvercompacted(ctx, hosted)
+	for i := 0; i < len(hosted) && ctx.Err() == nil; {
+		if i == 0 || r.interrupted || r.ps.nowMs() >= dueMs { // Each copy can take hours.
+			r.rebuildOvercompacted(ctx, r.ps.Hosted())
 			dueMs = r.ps.nowMs() + repairScanInterval.Milliseconds()
 		}
-		if ctx.Err() == nil {
-			r.maybeRepair(ctx, p)
+		if r.interrupted = false; ctx.Err() == nil {
+			r.maybeRepair(ctx, hosted[i])
+		}
+		if !r.interrupted { // An interrupted copy resumes first, so that unfinished copies do not fill the disk.
+			i++
 		}
 	}
 	maps.DeleteFunc(r.backoffs, func(p *Partition, _ *repairBackoff) bool { return r.ps.known(p.name) != p })
@@ -93,15 +105,50 @@ func (r *repairs) repairAll(ctx context.Context) {
 // rebuildOvercompacted updates the eligibility of all replicas, and rebuilds the overcompacted ones. They precede other repairs, because all followers of a
 // partition can be affected at once, and it then rejects acks=all writes.
 func (r *repairs) rebuildOvercompacted(ctx context.Context, hosted []*Partition) {
-	for _, p := range hosted {
-		p.leaveISRIfOvercompacted() // The fetcher could not do this before the metadata was confirmed.
-		r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
-	}
+	r.updateEligibility(hosted)
 	for _, p := range hosted {
 		if ctx.Err() == nil && p.overcompacted() {
 			r.maybeRepair(ctx, p)
 			r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
 		}
+	}
+}
+
+func (r *repairs) updateEligibility(hosted []*Partition) {
+	for _, p := range hosted {
+		p.leaveISRIfOvercompacted() // The fetcher could not do this before the metadata was confirmed.
+		r.ps.restoreDirAssignment(p, r.backoffs[p].failed())
+	}
+}
+
+// urgent reports whether a replica is overcompacted and can be rebuilt now.
+func (r *repairs) urgent(p *Partition) bool {
+	return p.overcompacted() && !r.backoffs[p].waits(r.ps.nowMs()) && r.ps.repairState(p).Method() != core.NoRepair
+}
+
+// runCopy repairs a replica in another goroutine, and waits for the result. A copy can take hours, so runCopy meanwhile updates the eligibility of all
+// replicas, and interrupts the copy for an urgent one.
+func (r *repairs) runCopy(ctx context.Context, p *Partition, remedy core.RepairMethod) error {
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	done := make(chan error, 1)
+	go func() { done <- r.ps.repair(ctx, p, remedy) }()
+	timer := r.ps.clock.NewTimer(repairScanInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case err := <-done:
+			if r.interrupted = err != nil && ctx.Err() != nil; r.interrupted {
+				return errInterrupted
+			}
+			return err
+		case <-timer.C():
+		}
+		hosted := r.ps.Hosted()
+		if r.updateEligibility(hosted); !p.overcompacted() && slices.ContainsFunc(hosted, r.urgent) {
+			interrupt()
+		}
+		timer.Reset(repairScanInterval)
 	}
 }
 
@@ -119,7 +166,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	if remedy == core.NoRepair && !resigns && resignation == core.KeepLeading {
 		return
 	}
-	if rest != nil && r.ps.nowMs() < rest.untilMs {
+	if rest.waits(r.ps.nowMs()) {
 		return
 	}
 	if rest == nil {
@@ -152,13 +199,13 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 			rest.started = true
 			r.ps.logger.Info("repairing "+subject+" by fetching it from the leader", "partition", p.name, "leader", a.Leader)
 		}
-		err = r.ps.repair(ctx, p, remedy)
+		err = r.runCopy(ctx, p, remedy)
 	}
 	switch {
 	case err == nil:
 		delete(r.backoffs, p)
 		r.ps.logger.Info("repaired "+subject, "partition", p.name)
-	case ctx.Err() != nil, errors.Is(err, errLeaderChanged):
+	case ctx.Err() != nil, errors.Is(err, errLeaderChanged), errors.Is(err, errInterrupted):
 		rest.backoffMs = 0 // The copy was running, so an earlier failure is over.
 	default:
 		if errors.Is(err, errRepairFull) {

@@ -49,15 +49,24 @@ func lacksAwaited(c deletion.Compaction, awaited deletion.Presence, end kafka.Of
 	return awaited == deletion.Absent || awaited == deletion.Unchecked && end == committed && end < c.End
 }
 
+// divergedFrom reports whether a source relies on records that this log will never have. A log without a later epoch may still fetch them.
+func (l *Log) divergedFrom(source deletion.Compaction) bool {
+	return l.LatestEpoch() > source.Epoch && source.PresenceIn(l.EpochEnd(source.Epoch)) == deletion.Absent
+}
+
+// Loses reports whether a source's version of the range may lack values, because the source has diverged or has a loss that the log does not share.
+func (p *Patch) Loses(source deletion.Compaction) bool {
+	l := p.repair.l
+	return l.DeletionNote().Compaction.PatchLoses(source, p.From, l.divergedFrom(source))
+}
+
 // inheritCompaction durably records the compaction of the patches' sources. l.appending must be held.
 func (r *SegmentRepair) inheritCompaction(nowMs int64) error {
 	l, s := r.l, r.l.deletionState()
 	for _, p := range r.Patches {
 		to := kafka.EpochOffset{Epoch: l.EpochAt(p.Next - 1), Offset: p.Next}
 		for _, source := range p.Sources {
-			// A log without a later epoch may still fetch the records.
-			diverged := l.LatestEpoch() > source.Epoch && source.PresenceIn(l.EpochEnd(source.Epoch)) == deletion.Absent
-			s.Compaction = s.Compaction.Patch(source, p.From, to, diverged, l.purgeSalt(nowMs))
+			s.Compaction = s.Compaction.Patch(source, p.From, to, l.divergedFrom(source), l.purgeSalt(nowMs))
 		}
 	}
 	if s == l.deletionState() {
