@@ -126,7 +126,7 @@ func (r *repairs) urgent(p *Partition) bool {
 	return p.overcompacted() && !r.backoffs[p].waits(r.ps.nowMs()) && r.ps.repairState(p).Method() != core.NoRepair
 }
 
-// runCopy repairs a replica in another goroutine, and waits for the result. A copy can take hours, so runCopy meanwhile updates the eligibility of all
+// runCopy repairs a replica in another goroutine, and waits for the result. A copy can take hours, so runCopy concurrently updates the eligibility of all
 // replicas, and interrupts the copy for an urgent one.
 func (r *repairs) runCopy(ctx context.Context, p *Partition, remedy core.RepairMethod) error {
 	ctx, interrupt := context.WithCancel(ctx)
