@@ -51,6 +51,8 @@ type snapshotCatalog struct {
 	logger *slog.Logger
 	steady clock.Steady
 	dir    atomic.Pointer[snapshot.Dir] // replaced after receiving another controller's files
+	// changing is held while files are written or removed. A scan removes unfinished files, and fails if a listed file vanishes.
+	changing sync.Mutex
 
 	mu     sync.Mutex
 	latest snapshotStats
@@ -70,6 +72,8 @@ func openSnapshots(path string, cfg SnapshotConfig, logger *slog.Logger) (*snaps
 
 // reopen rescans the snapshot directory.
 func (s *snapshotCatalog) reopen() error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	dir, err := snapshot.OpenDir(nil, s.path)
 	if err != nil {
 		return err
@@ -146,7 +150,7 @@ func (s *snapshotCatalog) loaded() {
 	s.latest.loads++
 }
 
-// snapshotLoop generates and deletes snapshots until ctx is done. It works on immutable images, so it never blocks the event loop.
+// snapshotLoop generates and deletes snapshots until ctx is done. It works on immutable images, so the event loop waits for it only to load a snapshot.
 func (c *Controller) snapshotLoop(ctx context.Context) {
 	clean := time.NewTicker(aging.Scale(cleanInterval))
 	defer clean.Stop()
@@ -206,6 +210,8 @@ func (c *Controller) SaveSnapshotIn(dir string) (string, error) {
 }
 
 func (s *snapshotCatalog) save(state *core.State) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	header := snapshot.Header{KRaftVersion: &record.KRaftVersion{KRaftVersion: state.KRaftVersion}, Voters: state.Voters}
 	dir := s.dir.Load()
 	id, err := loader.SaveSnapshot(dir, state.Image, header, time.Now().UnixMilli())
@@ -224,6 +230,8 @@ func (s *snapshotCatalog) save(state *core.State) error {
 // clean deletes the snapshots that exceed retention, and the log prefix that only those snapshots needed. Unless peerMs is 0, a snapshot must
 // be too old at that time as well, so that one fast clock does not erase the metadata history.
 func (s *snapshotCatalog) clean(store *metadatalog.Store, peerMs int64) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	dir := s.dir.Load()
 	now := min(s.steady.Ms(time.Now()), time.Now().UnixMilli()) // Either clock may be ahead: one since startup, the other since a jump.
 	retention := snapshot.Retention{MaxBytes: s.cfg.RetentionBytes, MaxAgeMs: s.cfg.Retention.Milliseconds()}

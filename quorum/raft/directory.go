@@ -76,7 +76,7 @@ func ResetRemoved(dir string, format func(others map[kafka.NodeID]string) error)
 
 // isLogFile reports whether an entry of a metadata log directory is the Raft log, the store or a checkpoint.
 func isLogFile(name string) bool {
-	return name == raftFiles || name == nodedir.StoreDir || checkpointName.MatchString(strings.TrimSuffix(name, ".part"))
+	return name == raftFiles || name == nodedir.StoreDir || name == incomingFile || checkpointName.MatchString(strings.TrimSuffix(name, ".part"))
 }
 
 // syncDir fsyncs a directory.

@@ -16,6 +16,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/record"
 	"kvorum/quorum/raft/rules"
+	"kvorum/snapshot"
 )
 
 func newTestMachine(t testing.TB, dir string) *machine {
@@ -257,10 +258,23 @@ func TestBadCopies(t *testing.T) {
 	if s := to.state.Load(); s.Leader != 2 || to.store.EndOffset() != 2 {
 		t.Errorf("state %+v", s)
 	}
-	if left, _ := filepath.Glob(filepath.Join(dir, "*.part")); len(left) > 0 {
+	if left, _ := filepath.Glob(filepath.Join(dir, incomingFile)); len(left) > 0 {
 		t.Errorf("leftover temporary files: %v", left)
 	}
-	if err := to.RecoverFromSnapshot(bytes.NewReader(whole), nil); err != nil || to.state.Load().Leader != 1 {
+	if err := to.RecoverFromSnapshot(scanningReader{bytes.NewReader(whole), dir}, nil); err != nil || to.state.Load().Leader != 1 {
 		t.Errorf("%v, state %+v", err, to.state.Load())
 	}
+}
+
+// scanningReader scans the snapshots before each byte, as a controller that is starting can do at any point of a transfer.
+type scanningReader struct {
+	io.Reader
+	dir string
+}
+
+func (r scanningReader) Read(p []byte) (int, error) {
+	if _, err := snapshot.OpenDir(nil, r.dir); err != nil {
+		return 0, err
+	}
+	return r.Reader.Read(p[:min(len(p), 1)])
 }

@@ -29,6 +29,10 @@ const (
 	copyVersion = 1
 )
 
+// incomingFile holds a checkpoint while it is received. The name must not end in .checkpoint.part, because the controller removes such files when it scans
+// its snapshots, and may be writing the same checkpoint itself. The restore that follows a crash overwrites the file.
+const incomingFile = "kvorum-incoming.tmp"
+
 // checkpointName matches the file name of a KRaft snapshot, which consists of its end offset and epoch.
 var checkpointName = regexp.MustCompile(`^\d{20}-\d{10}\.checkpoint$`)
 
@@ -145,8 +149,8 @@ func receiveCheckpoint(dir string, nameLength int, r io.Reader) error {
 	if !checkpointName.MatchString(name) || size < 0 {
 		return fmt.Errorf("invalid checkpoint name %q or size %d", name, size)
 	}
-	path := filepath.Join(dir, name)
-	f, err := os.Create(path + ".part")
+	incoming := filepath.Join(dir, incomingFile)
+	f, err := os.Create(incoming)
 	if err != nil {
 		return err
 	}
@@ -158,10 +162,10 @@ func receiveCheckpoint(dir string, nameLength int, r io.Reader) error {
 		err = closeErr
 	}
 	if err == nil {
-		err = os.Rename(path+".part", path)
+		err = os.Rename(incoming, filepath.Join(dir, name))
 	}
 	if err != nil {
-		os.Remove(path + ".part")
+		os.Remove(incoming)
 		return err
 	}
 	return syncDir(dir)
