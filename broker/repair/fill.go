@@ -29,8 +29,10 @@ type attempt struct {
 	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
 	skip  core.Range
 	force bool
-	// lossless is true if a source whose version may lack values counts as lacking the range.
-	lossless bool
+	// lossy is true if a source has offered a version of the current patch that may lack values.
+	lossy bool
+	// excluded names the sources whose version of the current patch is incompatible. They count as silent, because they may become usable.
+	excluded []string
 	// vacant lists offsets that no source can vouch for, but that the corrupt bytes show to be a gap.
 	vacant  []core.Range
 	nowMs   int64
@@ -45,6 +47,11 @@ type filling struct {
 	lost    []core.Range
 	blocked core.Choice
 	skipped []core.Range
+	// atRisk lists what a lossy source has supplied although a silent source may have more values.
+	atRisk []core.Range
+	// lossless holds the other sources that were used, by name. reasons explains a wait, together with attempt.failures.
+	lossless map[string]core.Compaction
+	reasons  []string
 	// offered is the size of all batches that the sources have, including those after the end of the patch.
 	// endsAlike is true if the corrupt bytes resemble the last of them, and unlike if they differ from any.
 	offered           int64
@@ -60,24 +67,63 @@ type filling struct {
 	transactions transactions
 }
 
-// fill fills a patch as far as that is safe. It uses a version that may lack values only if no other source can have the range. Rejecting the last copy
-// would lose its other values too, and its replica could not be rebuilt from this corrupt log.
+// fill fills a patch as far as that is safe. A lossy source is the last choice for each batch. Rejecting the last copy would lose its other values too, and its
+// replica could not be rebuilt from this corrupt log. While another source may have the batch, using the lossy one is a skip that the operator must force.
 func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) {
+	a.lossy, a.excluded = false, nil
 	f, err := a.fillCompatible(ctx, p)
-	if err != nil || f.Identical() || !slices.ContainsFunc(f.Sources, func(c core.Compaction) bool { return p.Loses(c.Basis) }) {
+	if err == nil && f.incompatible && a.lossy {
+		f, err = a.excludeIncompatible(ctx, f)
+	}
+	if err != nil || len(f.atRisk) == 0 || f.Identical() {
 		return f, err
 	}
-	strict := &attempt{log: a.log, own: a.own, sources: a.sources, failures: a.failures, nowMs: a.nowMs, lossless: true}
-	f, err = strict.fillCompatible(ctx, p)
-	a.fetched += strict.fetched
-	switch {
-	case err != nil, p.Complete(), f.incompatible:
-		return f, err
-	case f.blocked.Silent && !a.force:
-		f.blocked.SilentInSync = true // A coordinator must not skip the values that the rejected source has.
+	// A request confirms one range, and a prefix of another version cannot be committed, so the operator must confirm all parts together.
+	span := f.atRisk[0]
+	for _, r := range slices.Concat(f.atRisk, f.skipped, f.lost) {
+		span = core.Range{From: min(span.From, r.From), To: max(span.To, r.To)}
+	}
+	if a.force && a.skip.Contains(span) && p.Complete() {
+		f.skipped = []core.Range{span}
 		return f, nil
 	}
-	return a.fillCompatible(ctx, p)
+	if !f.incompatible {
+		f.reasons = append(f.reasons, "another copy may lack values, and the leader uses it only after `kvorum partitions skip-corrupt --force`")
+	}
+	p.Reset()
+	f.lost, f.skipped, f.incompatible = []core.Range{span}, nil, false
+	f.blocked.Silent, f.blocked.SilentInSync = true, true // A coordinator must not skip the values that the lossy source has.
+	return f, nil
+}
+
+// excludeIncompatible fills a patch again without the incompatible sources that have outranked a lossy one. It returns the first result if that does not help,
+// or if the log can be rebuilt without a loss because such a source is in sync.
+func (a *attempt) excludeIncompatible(ctx context.Context, first *filling) (f *filling, err error) {
+	inSync := false
+	for f = first; f.incompatible; {
+		i := slices.IndexFunc(a.sources, func(s Source) bool {
+			c, used := f.lossless[s.Name]
+			alone := f.Splice
+			alone.Sources = []core.Compaction{c}
+			return used && !alone.Safe()
+		})
+		if i < 0 {
+			return first, nil
+		}
+		a.excluded, inSync = append(a.excluded, a.sources[i].Name), inSync || a.sources[i].InSync
+		if f, err = a.fillCompatible(ctx, first.patch); err != nil {
+			return nil, err
+		}
+	}
+	if inSync && !f.Identical() {
+		first.patch.Reset()
+		return first, nil
+	}
+	for _, name := range a.excluded {
+		f.reasons = append(f.reasons, name+": its copy is in an incompatible state of compaction")
+	}
+	f.blocked.SilentInSync = true // A coordinator must not skip the values that an excluded source has.
+	return f, nil
 }
 
 // fillCompatible fills a patch with a version that suits the log's state of compaction.
@@ -110,7 +156,7 @@ func (a *attempt) fillCompatible(ctx context.Context, p *storage.Patch) (*fillin
 // pass fills a patch from the start, and continues after the first missing batch only to find the others.
 func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, gaps bool) (*filling, error) {
 	p.Reset()
-	f := &filling{patch: p, Splice: core.Splice{
+	f := &filling{patch: p, lossless: map[string]core.Compaction{}, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
 		EverCleaned: a.log.DeletionNote().Purge.ID != 0,
 	}}
@@ -131,7 +177,13 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 		case err != nil:
 		case c.Source >= 0:
 			f.Doubtful = f.Doubtful || c.Doubtful && at >= replies[c.Source].Compaction.Cleaned
-			at, err = f.take(replies[c.Source], offers[c.Source], at, gaps)
+			from := at
+			at, err = f.take(replies[c.Source], offers[c.Source], at, c.Until, gaps)
+			if !offers[c.Source].Lossy {
+				f.lossless[sources[c.Source].Name] = replies[c.Source].Compaction
+			} else if c.Silent {
+				f.atRisk = extend(f.atRisk, core.Range{From: from, To: at})
+			}
 		default:
 			at, err = c.Next, a.miss(ctx, f, core.Range{From: at, To: c.Next}, c)
 		}
@@ -154,7 +206,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 	return f, err
 }
 
-// ask reads an offset from the sources until one has its batch.
+// ask reads an offset from the sources until a lossless one has its batch.
 func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, at kafka.Offset) (offers []core.Offer, replies []Reply) {
 	size := int64(maxReadBytes)
 	if rest := p.Bytes - p.Size; rest > 0 {
@@ -162,16 +214,15 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 	}
 	for _, s := range sources {
 		var reply Reply
-		if a.failures[s.Name] == nil {
+		if a.failures[s.Name] == nil && !slices.Contains(a.excluded, s.Name) {
 			reply, a.failures[s.Name] = read(ctx, s, p, at, int(size))
 		}
 		a.fetched += int64(len(reply.Records))
-		if a.lossless && p.Loses(reply.Compaction.Basis) {
-			reply = Reply{Answer: core.Lacks, Next: p.To}
-		}
 		o := offerOf(reply, p, at)
-		o.InSync = s.InSync
-		if offers, replies = append(offers, o), append(replies, reply); o.Supplies(at) {
+		o.InSync, o.Lossy = s.InSync, o.Answer == core.Intact && p.Loses(reply.Compaction.Basis)
+		o.Compacted = at < max(reply.Compaction.Cleaned, reply.Compaction.Basis.End)
+		a.lossy = a.lossy || o.Lossy
+		if offers, replies = append(offers, o), append(replies, reply); o.Supplies(at) && !o.Lossy {
 			break
 		}
 	}
@@ -217,15 +268,15 @@ func offerOf(reply Reply, p *storage.Patch, at kafka.Offset) core.Offer {
 	return core.Offer{Answer: core.Intact, Next: v.BaseOffset()}
 }
 
-// take uses the leading batches of a reply that fit the patch, and returns the offset after them.
-func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (kafka.Offset, error) {
+// take uses the leading batches of a reply that fit the patch and start below until, and returns the offset after them.
+func (f *filling) take(reply Reply, o core.Offer, at, until kafka.Offset, gaps bool) (kafka.Offset, error) {
 	if !slices.Contains(f.Sources, reply.Compaction) {
 		f.Sources = append(f.Sources, reply.Compaction)
 	}
 	f.Gaps, f.AbortsUnknown = f.Gaps || o.Next > at, f.AbortsUnknown || reply.AbortsUnknown
-	at = o.Next
+	at = min(o.Next, until)
 	for v, err := range batch.All(reply.Records) {
-		if err != nil || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
+		if err != nil || v.BaseOffset() >= until || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
 			break
 		}
 		if v.BaseOffset() > at && at >= reply.Compaction.Cleaned && f.confirmedGaps < maxConfirmedGaps {
@@ -245,7 +296,7 @@ func (f *filling) take(reply Reply, o core.Offer, at kafka.Offset, gaps bool) (k
 		f.Gaps = f.Gaps || v.BaseOffset() > at
 		at, f.offered = v.EndOffset(), f.offered+int64(len(v))
 	}
-	if at == o.Next && at < f.To && len(reply.Records) > 0 {
+	if at == o.Next && at < until && len(reply.Records) > 0 {
 		return at, errors.New("the log has changed during the repair")
 	}
 	return at, nil

@@ -19,6 +19,7 @@ import (
 type SkipOptions struct {
 	DryRun bool
 	// Force also skips records that a replica which does not respond may have, records of the transaction state, and markers with an unknown outcome.
+	// If an overcompacted replica has some of the skipped records, the log receives that replica's version.
 	Force bool
 }
 

@@ -150,7 +150,7 @@ func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
 		reasons = append(reasons, "they are not committed, so another leader can replace them")
 	}
 	if f.blocked.Silent || v.Unreplicated {
-		v.State, v.Reason = Waiting, strings.Join(reasons, "; ")
+		v.State, v.Reason = Waiting, strings.Join(append(reasons, f.reasons...), "; ")
 	} else if len(a.sources) > 0 && !slices.Equal(v.Lost, previous.Lost) {
 		v.State = Repairing // The sources may just have found their own corruption, and a repair can uncover intact batches behind it.
 	}

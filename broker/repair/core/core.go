@@ -40,9 +40,24 @@ type Offer struct {
 	Next   kafka.Offset
 	// InSync is true if the source is in the ISR.
 	InSync bool
+	// Lossy is true if the source is overcompacted, so that its batches and gaps may lack values that the damaged log had.
+	Lossy bool
+	// Compacted is true if the source's compaction explains a gap at the offset.
+	Compacted bool
 }
 
-// Supplies reports whether the offer has the batch at an offset, so that no other source needs to be asked.
+// outranks reports whether an intact offer is better than another. A lossy offer outranks a lossless one only if it has a batch in an unexplained gap.
+func (o Offer) outranks(other Offer) bool {
+	switch {
+	case o.Lossy == other.Lossy:
+		return o.Next < other.Next
+	case o.Lossy:
+		return o.Next < other.Next && !other.Compacted
+	}
+	return o.Next <= other.Next || o.Compacted
+}
+
+// Supplies reports whether the offer has the batch at an offset.
 func (o Offer) Supplies(at kafka.Offset) bool { return o.Answer == Intact && o.Next <= at }
 
 // Choice is the way to continue at an offset.
@@ -50,6 +65,8 @@ type Choice struct {
 	// Source is the index of the offer to use. If it is -1, no source that has responded has a batch below Next.
 	Source int
 	Next   kafka.Offset
+	// Until is the offset up to which the chosen offer may be used. For a lossy offer it is Next, where a better source may continue.
+	Until kafka.Offset
 	// Doubtful is true if the chosen offer starts with a gap that another source cannot confirm.
 	Doubtful bool
 	// Silent and SilentInSync are true if the answer of any source, or of an in-sync replica, is Unknown.
@@ -58,13 +75,13 @@ type Choice struct {
 	Unreplicated, Conflict bool
 }
 
-// Choose selects the offer that leaves the smallest gap at the start of a range. Unless gaps is true, a gap counts as missing records.
+// Choose selects the best offer for the start of a range. Unless gaps is true, a gap counts as missing records.
 func Choose(offers []Offer, r Range, gaps bool) Choice {
-	c, unconfirmed := Choice{Source: -1, Next: r.To}, false
+	c, unconfirmed := Choice{Source: -1, Next: r.To, Until: r.To}, false
 	for i, o := range offers {
 		switch o.Answer {
 		case Intact:
-			if (gaps || o.Supplies(r.From)) && (c.Source < 0 || o.Next < offers[c.Source].Next) {
+			if (gaps || o.Supplies(r.From)) && (c.Source < 0 || o.outranks(offers[c.Source])) {
 				c.Source = i
 			}
 		case Unknown:
@@ -80,7 +97,13 @@ func Choose(offers []Offer, r Range, gaps bool) Choice {
 			c.Next = min(c.Next, o.Next)
 		}
 	}
-	c.Doubtful = c.Source >= 0 && !offers[c.Source].Supplies(r.From) && (unconfirmed || c.Silent)
+	if c.Source < 0 {
+		return c
+	}
+	c.Doubtful = !offers[c.Source].Supplies(r.From) && (unconfirmed || c.Silent)
+	if offers[c.Source].Lossy {
+		c.Until = c.Next
+	}
 	return c
 }
 
