@@ -21,7 +21,7 @@ func (p partition) put(keys string, value []byte) {
 	p.append(b.AppendTo(nil, 0, 0))
 }
 
-// newLossyPartition returns three replicas with the keys a to l at the offsets 0 to 11, in batches of two. Replica 1 is overcompacted, and lacks the given keys.
+// newLossyPartition returns three replicas with the keys a to l at offsets 0 to 11, in batches of two. Replica 1 is overcompacted and lacks the given keys.
 // If purged is true, replica 2 has missed a tombstone for key d that the others have purged.
 func newLossyPartition(t *testing.T, lacks string, purged bool) partition {
 	p := newPartition(t, 3, true)
