@@ -413,6 +413,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	}
 	if err == nil {
 		err = errors.Join(l.dropSnapshotsBetween(cleaned.base, next[at+1].base), l.saveManifest(false))
+		l.RequestFlush() // The flush makes the recorded size durable.
 	}
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))

@@ -26,6 +26,8 @@ type deletions struct {
 	retains atomic.Int64
 	gap     atomic.Uint32 // a deletion.Gap
 
+	foreignEnd atomic.Int64 // see ForeignEnd
+
 	readerLock sync.Mutex // guards slowest; no other lock is acquired under it
 	slowest    deletion.SlowestReader
 }
@@ -43,6 +45,10 @@ func (l *Log) DeletionNote() deletion.Note {
 
 // ProvenStart returns the offset below which the records are known to have been rightly deleted. It is at most LogStart.
 func (l *Log) ProvenStart() kafka.Offset { return l.deletionState().Proven() }
+
+// ForeignEnd returns the offset below which Apache Kafka or an earlier release may have compacted the records without leaving evidence. It covers a log that
+// was opened without a manifest, and the gaps that the log has fetched since it was opened. It is not stored.
+func (l *Log) ForeignEnd() kafka.Offset { return kafka.Offset(l.deletions.foreignEnd.Load()) }
 
 // PrefixGap returns why the log lacks records that another replica retains.
 func (l *Log) PrefixGap() deletion.Gap { return deletion.Gap(l.deletions.gap.Load()) }
@@ -172,7 +178,7 @@ func (l *Log) CopyDeletions(source *Log) error {
 }
 
 // RecordLateEpochStart durably records where the batches that are about to be appended start a leader epoch after a gap. Only batches below committed count,
-// because compaction leaves no gap before any other.
+// because compaction leaves no gap before any other. Every gap also raises ForeignEnd.
 func (l *Log) RecordLateEpochStart(records []byte, committed kafka.Offset) error {
 	late, next, epoch := kafka.Offset(0), l.LogEnd(), kafka.NoEpoch
 	if l.active().size.Load() == 0 && l.LocalStart() < next {
@@ -181,6 +187,9 @@ func (l *Log) RecordLateEpochStart(records []byte, committed kafka.Offset) error
 	for v, err := range batch.All(records) {
 		if err != nil || v.BaseOffset() >= committed { // The append reports an error.
 			break
+		}
+		if v.BaseOffset() > max(next, l.LogEnd()) {
+			l.deletions.foreignEnd.Store(int64(v.BaseOffset()))
 		}
 		if v.BaseOffset() > next && v.Epoch() > max(epoch, l.LatestEpoch()) {
 			late = v.BaseOffset()

@@ -210,6 +210,9 @@ func (l *Log) checkPartitionFiles() error {
 	err = errors.Join(err, l.checkEpochs(), l.derived.manifest.Check())
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
+	if l.list.dirty {
+		return errors.Join(err, l.storeList())
+	}
 	if len(l.list.bases) > 0 || l.list.hasGap {
 		err = errors.Join(err, l.restoreFile(segmentListFile, l.list.encode()))
 	}

@@ -34,7 +34,7 @@ func (l *Log) flush() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest())
+		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest(), l.syncManifest(), l.flushList())
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))

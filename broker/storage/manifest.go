@@ -22,6 +22,8 @@ type derivedFiles struct {
 	inherited bool
 	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
 	saved *[]*segment
+	// unsynced is true if the recorded size of a sealed segment may not be durable. Log.flushing guards it.
+	unsynced bool
 	// rebuilding serializes the rebuilds that run without Log.appending, and is acquired before it.
 	rebuilding sync.Mutex
 }
@@ -113,6 +115,9 @@ func (l *Log) reconcileManifest() error {
 			return err
 		}
 	}
+	if l.derived.inherited {
+		l.deletions.foreignEnd.Store(int64(l.LogEnd()))
+	}
 	return l.saveManifest(l.derived.inherited && l.options.Clean)
 }
 
@@ -132,6 +137,7 @@ func (l *Log) saveManifest(closed bool) error {
 		if sealed && s.synced.Load() < s.size.Load() && (*list)[i+1].base > l.RecoveryPoint() {
 			l.derived.saved = nil
 		} else if sealed || closed {
+			l.derived.unsynced = l.derived.unsynced || sealed && (s.recorded == nil || !s.recorded.Sealed)
 			s.record(m, sealed)
 		}
 	}
@@ -168,6 +174,16 @@ func (l *Log) updateManifest() error {
 		return nil
 	}
 	return l.saveManifest(false)
+}
+
+// syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. l.flushing must be held.
+func (l *Log) syncManifest() error {
+	if !l.derived.unsynced || l.check() != nil {
+		return nil
+	}
+	err := l.due.synced(l.derived.manifest.Sync())
+	l.derived.unsynced = err != nil
+	return unlessExhausted(err)
 }
 
 // unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. l.flushing must be held until then.

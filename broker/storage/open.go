@@ -158,7 +158,7 @@ func (l *Log) load() error {
 	// one is intact.
 	if l.options.Lost != nil && (lacksEpochs || l.lacksRemoteProducers(all, end)) {
 		l.list.lowerGap(l.options.LogStart)
-		l.list.gapUnsaved = true
+		l.list.dirty = true
 	}
 	if l.options.LogStart > end && (l.options.Lost != nil || l.storesStart(l.options.LogStart)) {
 		return l.restartAfterLoss(end)

@@ -168,6 +168,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	if err != nil {
 		return l.fail(fmt.Errorf("swap in repaired segment: %w", err))
 	}
+	l.RequestFlush() // The flush makes the recorded size durable.
 	return nil
 }
 

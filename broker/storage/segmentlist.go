@@ -21,6 +21,8 @@ import (
 // update the list, and a stale list would report the segments that their retention deleted as lost.
 const segmentListFile = "00000000000000000000.segments" + logfile.Deleted
 
+const segmentListHeader = "version 1\n"
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // segmentList is the content of segmentListFile. Every listed segment exists on disk, even after a power loss: a segment
@@ -30,8 +32,8 @@ type segmentList struct {
 	bases  []kafka.Offset // ascending; empty if the log has never had two segments
 	gap    kafka.Offset
 	hasGap bool
-	// gapUnsaved is true if Open found a gap that does not change bases, so that relist must write the file regardless.
-	gapUnsaved bool
+	// dirty is true if the file must be replaced, because it may not be a single, durable copy of the list.
+	dirty bool
 }
 
 func (s *segmentList) lowerGap(at kafka.Offset) {
@@ -41,7 +43,7 @@ func (s *segmentList) lowerGap(at kafka.Offset) {
 }
 
 func (s *segmentList) encode() []byte {
-	text := []byte("version 1\n")
+	text := []byte(segmentListHeader)
 	if s.hasGap {
 		text = fmt.Appendf(text, "gap %d\n", s.gap)
 	}
@@ -51,10 +53,19 @@ func (s *segmentList) encode() []byte {
 	return fmt.Appendf(text, "crc %08x\n", crc32.Checksum(text, castagnoli))
 }
 
-// decode reads the content of the file. Anything but the exact output of encode, such as a torn write, is an empty list.
+// decode reads the last intact copy of the list in the file. Without one, the list is empty.
 func (s *segmentList) decode(text []byte) {
+	for body := range strings.SplitSeq(string(text), segmentListHeader) {
+		s.decodeCopy(body)
+	}
+	s.dirty = !slices.Equal(s.encode(), text)
+}
+
+// decodeCopy reads the lines after a header, if they start with the exact output of encode. A torn write may follow them.
+func (s *segmentList) decodeCopy(body string) {
 	var read segmentList
-	for line := range strings.Lines(string(text)) {
+	lines, _, _ := strings.Cut(body, "crc ")
+	for line := range strings.Lines(lines) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		n, _ := strconv.ParseInt(value, 10, 64) // The comparison below rejects a malformed number.
 		switch key {
@@ -64,7 +75,7 @@ func (s *segmentList) decode(text []byte) {
 			read.bases = append(read.bases, kafka.Offset(n))
 		}
 	}
-	if slices.Equal(read.encode(), text) {
+	if strings.HasPrefix(segmentListHeader+body, string(read.encode())) {
 		s.bases, s.gap, s.hasGap = read.bases, read.gap, read.hasGap
 	}
 }
@@ -93,19 +104,20 @@ func (l *Log) relist() error {
 	}
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
-	if l.list.gapUnsaved {
-		l.list.bases, l.list.gapUnsaved = bases, false
+	if l.list.dirty {
+		l.list.bases = bases
 		return l.replaceList()
 	}
 	before := l.list.bases
 	if len(before) == 0 && len(bases) < 2 || slices.Equal(before, bases) {
+		l.list.dirty = len(before) > 0 && len(l.rollMarkers) > 0 // The process was killed before it flushed a roll.
 		return nil
 	}
 	l.list.bases = bases
 	if len(before) > 0 {
 		return l.replaceList()
 	}
-	l.writeList()
+	l.appendList()
 	return nil
 }
 
@@ -125,7 +137,7 @@ func (l *Log) listRolled(old, active *segment) error {
 		l.list.bases = append(l.list.bases, old.base)
 	}
 	l.list.bases = append(l.list.bases, active.base)
-	l.writeList()
+	l.appendList()
 	return nil
 }
 
@@ -144,31 +156,59 @@ func (l *Log) unlist(segments []*segment) error {
 	return l.replaceList()
 }
 
-// replaceList durably invalidates the previous list and writes the current one. l.list.mu must be held. Unless the log has a gap, it needs no disk
-// space, so that retention works on a full disk.
+// replaceList durably replaces the previous list. l.list.mu must be held. If it cannot write the new list, it removes the previous one, so that retention
+// works on a full disk. A list with a gap is never removed.
 func (l *Log) replaceList() error {
-	path := l.at(segmentListFile)
-	if l.list.hasGap {
-		return vfs.Replace(l.fs(), path, l.list.encode())
+	if err := l.storeList(); err == nil || l.list.hasGap || vfs.SyncFailed(err) {
+		return err
 	}
-	if err := l.fs().Remove(path); err != nil && !errors.Is(err, errNotExist) {
+	if err := l.fs().Remove(l.at(segmentListFile)); err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
 		return err
 	}
-	l.writeList()
+	l.appendList()
 	return nil
 }
 
-// writeList writes the list. l.list.mu must be held. A failure only disables the detection of missing segments until the next write, so it does not
-// take the log offline.
-func (l *Log) writeList() {
-	write := logfile.Write
-	if l.list.hasGap {
-		write = vfs.Replace
+// storeList atomically and durably replaces the file with one copy of the list. l.list.mu must be held.
+func (l *Log) storeList() error {
+	path := l.at(segmentListFile)
+	err := vfs.Replace(l.fs(), path, l.list.encode())
+	if l.list.dirty = err != nil; err != nil {
+		_ = l.fs().Remove(vfs.Temporary(path)) // The file may not exist.
 	}
-	if err := write(l.fs(), l.at(segmentListFile), l.list.encode()); err != nil {
+	return err
+}
+
+// flushList makes the additions to the list durable. If the disk is full, it leaves them to the next call.
+func (l *Log) flushList() error {
+	l.list.mu.Lock()
+	defer l.list.mu.Unlock()
+	if !l.list.dirty || l.check() != nil { // The directory may already belong to another log.
+		return nil
+	}
+	return unlessExhausted(l.due.synced(l.storeList()))
+}
+
+// appendList appends a copy of a list that has only grown, without an fsync. A power loss leaves the previous copy valid. l.list.mu must be held. The next
+// Flush writes the list again, so a failure does not take the log offline.
+func (l *Log) appendList() {
+	l.list.dirty = true
+	if err := appendToFile(l.fs(), l.at(segmentListFile), l.list.encode()); err != nil {
 		l.logger.Warn("cannot write the segment list", "partition", l.options.Partition.String(), "error", err)
 	}
+}
+
+func appendToFile(fsys vfs.FS, path string, data []byte) error {
+	f, err := vfs.OpenReadWrite(fsys, path)
+	if err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err == nil {
+		_, err = f.WriteAt(data, info.Size())
+	}
+	return errors.Join(err, f.Close())
 }

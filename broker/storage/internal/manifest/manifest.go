@@ -206,6 +206,18 @@ func (m *Manifest) Save() error {
 	return fmt.Errorf("write %s: %w", m.path(m.generation()), err)
 }
 
+// Sync fsyncs the entries that Save has written.
+func (m *Manifest) Sync() error {
+	m.writing.Lock()
+	defer m.writing.Unlock()
+	path := m.path(m.generation())
+	f, err := vfs.OpenReadWrite(m.fs, path)
+	if err != nil {
+		return err
+	}
+	return vfs.SyncAndClose(f, path)
+}
+
 // Rewrite durably removes the deleted and outdated entries from the disk. If the disk is full, it removes all entries, and Save writes them again.
 func (m *Manifest) Rewrite() error {
 	m.writing.Lock()

@@ -1,0 +1,98 @@
+package storage
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// listedLog returns a flushed log with segments at offsets 0, 2, 4 and 6.
+func listedLog(t *testing.T, fsys vfs.FS) *Log {
+	o := testOptions(t, fsys, "/orders-3")
+	o.Lost = func(Loss) {}
+	l := mustOpen(t, o)
+	appendSegments(t, l, []kafka.Offset{0, 1}, []kafka.Offset{2, 3})
+	appendSegments(t, l, nil, []kafka.Offset{4, 5})
+	appendSegments(t, l, nil, []kafka.Offset{6})
+	must(t, l.Flush())
+	must(t, vfs.SyncDir(fsys, "/"))
+	return l
+}
+
+func TestLostBatchesAreDetectedAfterPowerLoss(t *testing.T) {
+	for name, last := range map[string]func(*Log) error{
+		"flush":     (*Log).Flush,
+		"roll":      func(l *Log) error { return l.Roll(testNow) },
+		"retention": func(l *Log) error { _, err := l.deleteFirst(1); return err },
+	} {
+		mem := pebblevfs.NewCrashableMem()
+		l := listedLog(t, mem)
+		must(t, last(l))
+		must(t, vfs.SyncDir(mem, l.dir))
+		path := l.at(logfile.Name(2, logfile.Log))
+		for from, damage := range map[kafka.Offset]func(vfs.FS) error{
+			2: func(fsys vfs.FS) error { return fsys.Remove(path) },
+			3: func(fsys vfs.FS) error { return logfile.Write(fsys, path, batchAt(2)) },
+		} {
+			crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
+			must(t, damage(crashed))
+			o := testOptions(t, crashed, l.dir)
+			o.Lost, o.RecoveryPoint = l.options.Lost, 7
+			if got := mustOpen(t, o).Corruptions(); len(got) != 1 || got[0].From != from || got[0].To != 4 {
+				t.Errorf("after a %s: got %+v, want offsets %d to 3", name, got, from)
+			}
+		}
+	}
+}
+
+func TestTornSegmentListRetainsThePreviousCopy(t *testing.T) {
+	old, grown := segmentList{bases: []kafka.Offset{0, 2}}, segmentList{bases: []kafka.Offset{0, 2, 4}}
+	for n := range grown.encode() {
+		var got segmentList
+		torn := slices.Concat(old.encode(), grown.encode()[:n], []byte{0})
+		if got.decode(torn); !slices.Equal(got.bases, old.bases) || !got.dirty {
+			t.Errorf("got %v from %q", got.bases, torn)
+		}
+		if got.decode(append(torn, grown.encode()...)); !slices.Equal(got.bases, grown.bases) {
+			t.Errorf("got %v from the copy after %q", got.bases, torn)
+		}
+	}
+}
+
+func TestSegmentListOnFullDisk(t *testing.T) {
+	full := false
+	l := listedLog(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, segmentListFile) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})))
+	full = true
+	_, err := l.deleteFirst(1)
+	must(t, err)
+	must(t, l.Flush())
+	must(t, CheckStraySegments(l.fs(), l.dir))
+	full = false
+	must(t, l.Flush())
+	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
+		t.Errorf("the flush did not restore the list: %q, %v", text, err)
+	}
+}
+
+func TestFetchedGapRaisesForeignEnd(t *testing.T) {
+	l := listedLog(t, pebblevfs.NewMem())
+	must(t, l.Roll(testNow))
+	for _, c := range []struct{ base, want kafka.Offset }{{7, 0}, {9, 9}} {
+		if must(t, l.RecordLateEpochStart(batchAt(c.base), 10)); l.ForeignEnd() != c.want {
+			t.Errorf("got %d for a batch at offset %d, want %d", l.ForeignEnd(), c.base, c.want)
+		}
+	}
+}
