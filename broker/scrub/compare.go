@@ -77,7 +77,7 @@ func (c *comparison) fetchDigests(ctx context.Context, local core.Reading) error
 		if !bytes.Equal(theirs.Digest, local.Batches.Within(theirs.Comparable).Digest()) && (!q.ListBatches || !core.Compare(local, theirs).None()) {
 			c.differing = append(c.differing, theirs.Comparable)
 		}
-		c.state.update(keyOf(c.log), func(r *core.Replica) { r.CompactedEnd = max(r.CompactedEnd, local.CompactedEnd, theirs.CompactedEnd) })
+		c.state.update(keyOf(c.log), func(r *core.Replica) { r.Learn(local.Merge(theirs.History)) })
 		if c.end = theirs.Comparable.To; theirs.Next <= q.Read.From { // The peer's log ends here.
 			break
 		}

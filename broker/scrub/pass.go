@@ -143,8 +143,8 @@ func (s *Scrubber) step(ctx context.Context, l *storage.Log, pass core.Pass) err
 	}
 	q := scrubbing.Compare{
 		Sender: s.cfg.Self, TopicID: key.TopicID, Partition: key.Partition, LeaderEpoch: p.LeaderEpoch,
-		Read: local.step.Read, Comparable: local.Comparable, CompactedEnd: local.CompactedEnd,
-		ListBatches: local.Comparable.From < local.CompactedEnd, // The digests of compacted records usually differ.
+		Read: local.step.Read, Comparable: local.Comparable, History: local.History,
+		ListBatches: local.Comparable.From < local.UncompactedFrom(), // The digests of compacted records usually differ.
 		Last:        local.Next >= local.step.LogEnd || pass.StartedMs != 0 && local.Next >= pass.End,
 	}
 	local.step.Uncompared = len(p.Replicas) > 1

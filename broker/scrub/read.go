@@ -83,25 +83,27 @@ func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Rang
 	r.step.Read, r.step.LogEnd = scrubbing.Range{From: want.From, To: r.Next}, end
 	// Retention and truncation may have removed batches during the read.
 	r.Comparable = core.Intersect(r.step.Read, scrubbing.Range{From: l.LocalStart(), To: min(committed, l.HighWatermark())})
-	r.CleanedEnd, r.CompactedEnd = s.compaction(l)
+	r.CleanedEnd, r.History = s.compaction(l)
 	return r, nil
 }
 
-// compaction returns the offsets below which this broker's cleaner, and any cleaner, may have changed the log. The latter is all of a compacted topic, because
-// a follower can fetch compacted records into its active segment. It is also all of a replica that is not tracked yet.
-func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd, compactedEnd kafka.Offset) {
+func describe(l *storage.Log) core.Log {
+	return core.Log{End: l.LogEnd(), CompactedEnd: l.DeletionNote().Compaction.End, ForeignEnd: l.ForeignEnd(), Compact: l.Config().Compact}
+}
+
+// compaction returns the offset below which this broker's cleaner may have changed the log, and the replica's current history.
+func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd kafka.Offset, _ scrubbing.History) {
 	r, _ := s.state.get(keyOf(l))
 	if s.cfg.Dirs.BeingCleaned(l) {
 		cleanedEnd = l.ActiveBase()
 	}
 	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.DeletionNote().Purge.End)
-	if compactedEnd = max(r.CompactedEnd, cleanedEnd); l.Config().Compact || !r.Tracked {
-		compactedEnd = l.LogEnd()
-	}
+	r.ObserveLog(describe(l), false)
+	r.CompactedEnd = max(r.CompactedEnd, cleanedEnd)
 	if r.Pass.FutileSearches >= core.MaxFutileSearches {
-		cleanedEnd = compactedEnd
+		cleanedEnd = r.UncompactedFrom()
 	}
-	return cleanedEnd, compactedEnd
+	return cleanedEnd, r.History
 }
 
 // checkInSync returns an error unless this broker and a peer are in the ISR in the leader epoch of a comparison. Other replicas can have records that they
@@ -139,7 +141,7 @@ func (s *Scrubber) Compare(ctx context.Context, q scrubbing.Compare) (summary sc
 		return summary, nil, err
 	}
 	s.state.update(key, func(state *core.Replica) {
-		state.CompactedEnd = max(state.CompactedEnd, r.CompactedEnd, q.CompactedEnd)
+		state.Learn(r.Merge(q.History))
 		if !q.Reread {
 			state.Follow(r.step, q.Sender, q.Last && r.Next >= min(q.Read.To, r.step.LogEnd), nowMs())
 		}

@@ -225,12 +225,13 @@ func TestGapFromBeforeTrackingMayBeCompaction(t *testing.T) {
 		testwait.Until(t, fmt.Sprintf("offset %d is restored", offset), func() bool { f.await(f.request(false)); return has(offset) })
 	}
 	produce(nil, nil)
-	f.restart(1, func() { f.check(os.RemoveAll(filepath.Join(f.dirs[1], "kvorum-scrub-state"))) })
-	f.editStopped(2, 15, remove)
-	loseAndRestore(80) // It has no key.
+	loseState := func(broker int) { f.check(os.RemoveAll(filepath.Join(f.dirs[broker], "kvorum-scrub-state"))) }
+	f.editStopped(2, 15, func([]byte) []byte { loseState(2); return nil }) // The log now looks like one from Apache Kafka.
+	loseAndRestore(80)                                                     // It has no key.
 	f.await(f.request(false))
 	produce([]byte("k"), []byte("k"), []byte("k"))
-	loseAndRestore(83) // It is superseded, but was written after tracking began.
+	f.restart(1, func() { loseState(1) })
+	loseAndRestore(83) // It is superseded, but was written after broker 2 began tracking.
 	if has(15) {
 		t.Fatal("a superseded record was restored")
 	}

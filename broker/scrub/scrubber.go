@@ -196,7 +196,7 @@ func (s *Scrubber) refresh() {
 		assigned := im.Partition(r.TopicID, r.Partition)
 		if l := p.Log(); l != nil {
 			start = l.LocalStart()
-			r.ObserveLog(l.LogEnd(), l.Config().Compact, assigned != nil && slices.Contains(assigned.ISR, s.cfg.Self))
+			r.ObserveLog(describe(l), assigned != nil && slices.Contains(assigned.ISR, s.cfg.Self))
 		}
 		if assigned != nil {
 			r.DropObsolete(assigned.Replicas, start)

@@ -70,9 +70,9 @@ func (s *state) track(hosted func() []*replica.Partition, visit func(*core.Repli
 	add(core.NodeFiles, kafka.MetadataTopic)
 	for _, p := range hosted() {
 		r := add(core.Key{TopicID: p.TopicID(), Partition: p.Name().Partition}, p.Name().Topic)
-		mismatches, compactedEnd, tracked := len(r.Mismatches), r.CompactedEnd, r.Tracked
+		mismatches, history, tracked := len(r.Mismatches), r.History, r.Tracked
 		visit(r, p)
-		s.dirty = s.dirty || len(r.Mismatches) != mismatches || r.CompactedEnd != compactedEnd || r.Tracked != tracked
+		s.dirty = s.dirty || len(r.Mismatches) != mismatches || r.History != history || r.Tracked != tracked
 	}
 	s.replicas, s.dirty, s.lost, s.missing = current, s.dirty || len(current) != len(s.replicas), false, false
 }

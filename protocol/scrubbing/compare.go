@@ -5,16 +5,31 @@ import "kvorum/internal/kafka"
 // MaxFindLive limits Compare.FindLive.
 const MaxFindLive = 100
 
+// History is what a replica knows about the compaction of its partition.
+type History struct {
+	// CompactedEnd is the offset below which there is evidence that some replica may have been compacted. It outlasts a change of the cleanup policy.
+	CompactedEnd kafka.Offset `json:"compacted_end,omitempty"`
+	// TrackedFrom is the lowest log end offset at which a scrubber has seen an in-sync replica. The history of earlier records is unknown.
+	TrackedFrom kafka.Offset `json:"tracked_from,omitempty"`
+}
+
+// Merge combines the knowledge of two replicas. The cleanup policy belongs to the topic, so the earliest tracking applies to both.
+func (h History) Merge(other History) History {
+	return History{CompactedEnd: max(h.CompactedEnd, other.CompactedEnd), TrackedFrom: min(h.TrackedFrom, other.TrackedFrom)}
+}
+
+// UncompactedFrom returns the offset from which compaction cannot explain a gap.
+func (h History) UncompactedFrom() kafka.Offset { return max(h.CompactedEnd, h.TrackedFrom) }
+
 // Compare is the document of a CompareReplica request. The receiver scrubs a range of its replica and returns a Summary. Both brokers must be in the ISR.
 type Compare struct {
+	History
 	Sender      kafka.BrokerID    `json:"sender"`
 	TopicID     kafka.TopicID     `json:"topic_id"`
 	Partition   kafka.PartitionID `json:"partition"`
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
 	// Read is the range to scrub.
 	Read Range `json:"read"`
-	// CompactedEnd is the same as in Summary, for the sender.
-	CompactedEnd kafka.Offset `json:"compacted_end"`
 	// Comparable is the part of Read that is local and committed on the sender.
 	Comparable Range `json:"comparable"`
 	// ListBatches requests the input of the digest, in the Data of the response.
@@ -31,6 +46,7 @@ type Compare struct {
 
 // Summary is the document of a CompareReplica response.
 type Summary struct {
+	History
 	// Next is the first offset that was not read. A broker limits the bytes that it reads for one request.
 	Next kafka.Offset `json:"next"`
 	// Comparable is the part of the request's comparable range that was read, and is local and committed. Digest covers the batches that overlap it.
@@ -38,9 +54,8 @@ type Summary struct {
 	Digest     []byte `json:"digest"`
 	// Corrupt lists the known corruption in the range.
 	Corrupt []Range `json:"corrupt,omitempty"`
-	// CleanedEnd is the offset that this replica's cleaner has reached. CompactedEnd is at least as high, and covers what any cleaner may have changed.
-	CleanedEnd   kafka.Offset `json:"cleaned_end"`
-	CompactedEnd kafka.Offset `json:"compacted_end"`
+	// CleanedEnd is the offset that this replica's cleaner has reached.
+	CleanedEnd kafka.Offset `json:"cleaned_end"`
 	// Live lists the ranges of FindLive that contain the latest value of a key.
 	Live []Range `json:"live,omitempty"`
 }

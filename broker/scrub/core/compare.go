@@ -148,7 +148,7 @@ func span(a, b scrubbing.Range) scrubbing.Range {
 // Compare compares the offsets that are comparable on both replicas and not known to be corrupt on either. Compaction can remove a batch, or change its CRC
 // and size, but it never changes the offsets or the leader epoch of a batch.
 func Compare(local, peer Reading) (d Differences) {
-	both, compactedEnd := Intersect(local.Comparable, peer.Comparable), max(local.CompactedEnd, peer.CompactedEnd)
+	both, compactedEnd := Intersect(local.Comparable, peer.Comparable), local.Merge(peer.History).UncompactedFrom()
 	corrupt := slices.Concat(local.Corrupt, peer.Corrupt)
 	known := func(b Batch) bool { return slices.ContainsFunc(corrupt, b.offsets().Overlaps) }
 	ours, theirs := slices.DeleteFunc(local.Batches.Within(both), known), slices.DeleteFunc(peer.Batches.Within(both), known)

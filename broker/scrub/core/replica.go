@@ -57,6 +57,7 @@ type Mismatch struct {
 // Replica is the scrubber's state of one local replica.
 type Replica struct {
 	Key
+	scrubbing.History
 	// SinceMs is the start of the last complete pass, or the time at which the scrubber first saw the replica.
 	SinceMs int64 `json:"since_ms"`
 	Pass    Pass  `json:"pass,omitzero"`
@@ -69,9 +70,7 @@ type Replica struct {
 	PeerFailure  string `json:"peer_failure,omitempty"`
 	// Uncompared is true if some step of the latest pass found none of the other replicas available.
 	Uncompared bool `json:"uncompared,omitempty"`
-	// CompactedEnd is the offset below which any replica may have been compacted. It outlasts a change of the cleanup policy.
-	CompactedEnd kafka.Offset `json:"compacted_end,omitempty"`
-	// Tracked is true once CompactedEnd covers the records that the replica had when the scrubber first saw it open and in sync.
+	// Tracked is true once the replica has been seen open and in sync. Until then, TrackedFrom follows the log end offset.
 	Tracked    bool       `json:"tracked,omitempty"`
 	Mismatches []Mismatch `json:"mismatches,omitempty"`
 	// Failure is the error that ended the latest attempt.
@@ -92,13 +91,30 @@ func (r *Replica) Name() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 }
 
-// ObserveLog raises CompactedEnd. Records that predate tracking count as compacted, because a compaction under an earlier cleanup policy may have left no
-// evidence. A replica that is not in sync may still be copying such records.
-func (r *Replica) ObserveLog(end kafka.Offset, compact, inSync bool) {
-	if compact || !r.Tracked {
-		r.CompactedEnd = max(r.CompactedEnd, end)
+// Log is the state of a local log that bears on its compaction history.
+type Log struct {
+	// CompactedEnd is the log's own evidence of compaction. Below ForeignEnd, another program may have compacted it without leaving any.
+	End, CompactedEnd, ForeignEnd kafka.Offset
+	// Compact is true if the topic is compacted now. That affects the whole log, because a follower can fetch compacted records into its active segment.
+	Compact bool
+}
+
+// ObserveLog updates the history. Tracking starts when the replica is in sync, because it may be copying records with an unknown history until then.
+func (r *Replica) ObserveLog(l Log, inSync bool) {
+	if r.CompactedEnd = max(r.CompactedEnd, l.CompactedEnd); l.Compact {
+		r.CompactedEnd = max(r.CompactedEnd, l.End)
 	}
-	r.Tracked = r.Tracked || inSync
+	if !r.Tracked { // A replica with earlier tracking must not override ForeignEnd, because it may have been down during that compaction.
+		r.CompactedEnd, r.TrackedFrom, r.Tracked = max(r.CompactedEnd, l.ForeignEnd), l.End, inSync
+	}
+}
+
+// Learn adopts the merged history of this replica and another one, which must both be in sync.
+func (r *Replica) Learn(h scrubbing.History) {
+	if !r.Tracked {
+		r.TrackedFrom, r.Tracked = h.TrackedFrom, true
+	}
+	r.History = r.Merge(h)
 }
 
 // Due reports whether the replica needs a pass. Each partition has a fixed time within the interval, which spreads the reads and is the same on all

@@ -111,3 +111,27 @@ func TestReplicaWithUnknownHistoryIsDueSoon(t *testing.T) {
 		t.Error("the replica must become due after one hour")
 	}
 }
+
+func TestEarlierTrackingOverridesOnlyAnUnknownHistory(t *testing.T) {
+	for name, c := range map[string]struct {
+		log  Log
+		want kafka.Offset
+	}{
+		"new replica":                       {Log{End: 100}, 10},
+		"compacted now":                     {Log{End: 100, Compact: true}, 100},
+		"compacted while the peer was down": {Log{End: 100, CompactedEnd: 60}, 60},
+		"from Apache Kafka":                 {Log{End: 100, ForeignEnd: 80}, 80},
+	} {
+		var first, second, third Replica
+		first.ObserveLog(Log{End: 5}, false)
+		first.ObserveLog(Log{End: 10}, true)
+		first.ObserveLog(Log{End: 100}, true)
+		second.ObserveLog(c.log, true)
+		second.Learn(second.Merge(first.History))
+		third.ObserveLog(Log{End: 200}, false)
+		third.Learn(third.Merge(second.History))
+		if third.ObserveLog(Log{End: 300}, true); third.UncompactedFrom() != c.want {
+			t.Errorf("%s: got %+v, want no compaction from offset %d", name, third.History, c.want)
+		}
+	}
+}
