@@ -35,5 +35,6 @@ func (c *Cluster) Repaired() {
 	c.MetadataReverted.Store(false)
 	for _, n := range c.nodes {
 		n.Damaged.Store(false)
+		n.Witnesses.Clear()
 	}
 }

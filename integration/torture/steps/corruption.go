@@ -71,7 +71,9 @@ func (s step) corruptFiles(context.Context) error {
 }
 
 func (s step) corruptFamily(family *regexp.Regexp) error {
-	n, damage := s.node, plan.Pick(s.rand, s.flipBit, s.flipBit, s.zeroPage, s.truncate, deleteFile, deleteFile)
+	truncate, remove := s.sparingWitness(s.truncate, "manifest"), s.sparingWitness(deleteFile, "segments")
+	flip, zero := s.sparingWitness(s.flipBit, ""), s.sparingWitness(s.zeroPage, "")
+	n, damage := s.node, plan.Pick(s.rand, flip, flip, zero, truncate, remove, remove)
 	var paths []string
 	n.WalkFiles(func(path string, info fs.FileInfo) {
 		if family.MatchString(path) && !neverDamaged.MatchString(path) && info.Size() > 0 {
@@ -86,6 +88,26 @@ func (s step) corruptFamily(family *regexp.Regexp) error {
 		}
 	}
 	return s.damage(n, paths, damage)
+}
+
+var witnessFile = regexp.MustCompile(`\.(segments|manifest)\.deleted$`)
+
+// sparingWitness lets a round damage either a replica's segments or the witness, which is the only file that reveals this change of a segment. The guarantee
+// excludes the combination if compaction could explain the gap, and every topic can have such records from before the scrubber first saw it.
+func (s step) sparingWitness(change damage, witness string) damage {
+	return func(f *os.File, content []byte) (string, error) {
+		name, isSegment := witness, segmentFile.MatchString(f.Name())
+		if match := witnessFile.FindStringSubmatch(f.Name()); match != nil {
+			name = match[1]
+		} else if !isSegment {
+			return change(f, content)
+		}
+		partition, _, _ := strings.Cut(filepath.Base(filepath.Dir(f.Name())), ".")
+		if needed, _ := s.node.Witnesses.LoadOrStore(partition+"/"+name, isSegment); needed != isSegment {
+			return "", errSkipped
+		}
+		return change(f, content)
+	}
 }
 
 // damage changes an open file with the given content. It returns a description, or errSkipped.
