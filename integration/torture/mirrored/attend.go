@@ -98,6 +98,7 @@ func (p *Pair) compareKeys(ctx context.Context, verify, resume string) error {
 	case 0:
 		return p.Standby.Run(ctx, "%s --accept-keys", resume).Err()
 	case 2:
+		p.Standby.AllowForks(prefix)
 		return p.Standby.Run(ctx, "%s --recopy --yes", resume).Err()
 	default:
 		return result.Err()

@@ -28,6 +28,7 @@ func (p *Pair) Promote(ctx context.Context, swap bool) error {
 		return err
 	}
 	p.stopApplications()
+	p.Primary.AllowForks(prefix) // The reversal can truncate the markers of the transactions that the applications leave open.
 	command := "mirror promote dr --yes --timeout 15s " + sourceFlags(p.Primary)
 	if swap {
 		command = reversal(p.Standby, p.Primary)
@@ -63,6 +64,7 @@ func (p *Pair) FailOver(ctx context.Context) error {
 		return err
 	}
 	p.stopApplications()
+	p.Primary.AllowForks(prefix) // The reversal truncates what was not mirrored.
 	return p.moveApplications(ctx, sealed, false, func(partition *model.Partition) model.Offset { return mirrored[partition] })
 }
 

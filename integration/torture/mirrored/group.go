@@ -26,7 +26,7 @@ import (
 // StaleOffsets is the check that the standby receives the group's offsets, and has the last ones after a promotion.
 const StaleOffsets timeline.Check = "unmirrored-offsets"
 
-const groupID = Prefix + "group"
+const groupID = prefix + "group"
 
 type offsets map[*model.Partition]model.Offset
 

@@ -20,17 +20,17 @@ import (
 	"kvorum/integration/torture/workload"
 )
 
-// Prefix starts the names of the mirrored topics, their group and their transactional IDs.
-const Prefix = "mirrored-"
+// prefix starts the names of the mirrored topics, their group and their transactional IDs.
+const prefix = "mirrored-"
 
 func retained(d time.Duration) model.Retention {
 	return model.Retention{Ms: d.Milliseconds(), Bytes: model.Unlimited}
 }
 
 var specs = []workload.Spec{
-	{Name: Prefix + "events", Partitions: 1, Retention: retained(age.Day)},
-	{Name: Prefix + "history", Partitions: 1, Retention: retained(2 * age.Week)},
-	{Name: Prefix + "table", Partitions: 2, Retention: model.Forever, Compacted: true},
+	{Name: prefix + "events", Partitions: 1, Retention: retained(age.Day)},
+	{Name: prefix + "history", Partitions: 1, Retention: retained(2 * age.Week)},
+	{Name: prefix + "table", Partitions: 2, Retention: model.Forever, Compacted: true},
 }
 
 // Pair is two clusters with the mirror dr between them. Each cutover swaps their roles.
@@ -60,7 +60,7 @@ func Start(ctx context.Context, main *site.Cluster, seed uint64) *Pair {
 		p.topics = append(p.topics, t)
 	}
 	p.clients.Close()
-	p.transactions, p.group = &workload.Transactions{Topics: p.clients, Prefix: Prefix}, newGroup(p.topics)
+	p.transactions, p.group = &workload.Transactions{Topics: p.clients, Prefix: prefix}, newGroup(p.topics)
 	s.Must(site.RetryFor(ctx, workload.ProgressTimeout, func(ctx context.Context) error {
 		if _, err := status(ctx, p.Standby); err == nil {
 			return nil
@@ -68,7 +68,7 @@ func Start(ctx context.Context, main *site.Cluster, seed uint64) *Pair {
 		if err := p.Standby.Health(ctx).Err(); err != nil {
 			return err
 		}
-		return p.Standby.Run(ctx, "mirror create dr %s --topics %s.* --groups %[2]s.* --replicas 3", sourceFlags(main), Prefix).Err()
+		return p.Standby.Run(ctx, "mirror create dr %s --topics %s.* --groups %[2]s.* --replicas 3", sourceFlags(main), prefix).Err()
 	}))
 	p.startApplications()
 	s.Must(site.RetryFor(ctx, workload.ProgressTimeout, p.attend))

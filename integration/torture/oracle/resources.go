@@ -112,6 +112,9 @@ func (r *Resources) walkDisks() {
 		files, bytes := 0.0, map[string]float64{}
 		for _, n := range c.Nodes() {
 			n.WalkFiles(func(path string, info fs.FileInfo) {
+				if strings.Contains(path, site.CatalogTopic) {
+					return
+				}
 				files++
 				if match := internalSegment.FindStringSubmatch(path); match != nil {
 					bytes[match[1]] += float64(info.Size())

@@ -13,6 +13,9 @@ import (
 	"kvorum/internal/testminio"
 )
 
+// CatalogTopic records the remote segments. The guarantee lets it grow without a limit.
+const CatalogTopic = "__remote_log_metadata"
+
 func (s *Site) startBucket() {
 	s.Bucket = tiering.StartMinIO(s.T)
 	s.BucketProxy = testminio.StartProxy(s.T, s.Bucket.URL)

@@ -3,6 +3,7 @@
 package site
 
 import (
+	"cmp"
 	"path/filepath"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 type clockStep struct {
 	offset    time.Duration
+	healthy   time.Time // the end of the previous audit
 	corrected time.Time // zero while the clock is wrong
 }
 
@@ -19,7 +21,7 @@ func (n *Node) StepClock(offset time.Duration) (correct func()) {
 	c, step := n.Cluster, &clockStep{offset: offset}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.clockSteps = append(c.clockSteps, step)
+	step.healthy, c.clockSteps = c.repaired, append(c.clockSteps, step)
 	n.setClock(offset)
 	return func() {
 		c.mu.Lock()
@@ -43,4 +45,18 @@ func (c *Cluster) ClockErrors(since time.Time) (slow, fast time.Duration) {
 		}
 	}
 	return slow, fast
+}
+
+// EarlyExpiry returns by how much the offsets that were committed after a time may expire early. A coordinator with a slow clock errs by the delay of its
+// last confirmation, which cannot reach back much further than the start of the round.
+func (c *Cluster) EarlyExpiry(since time.Time) (early time.Duration) {
+	const usualDelay = 10 * time.Second
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, step := range c.clockSteps {
+		if end := cmp.Or(step.corrected, time.Now()); end.After(since) {
+			early = max(early, min(-step.offset, end.Sub(step.healthy)+usualDelay))
+		}
+	}
+	return early
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/plan"
@@ -37,6 +38,8 @@ type Cluster struct {
 	problems   []*Problem
 	suspended  bool     // see SuspendProblems
 	gaps       []string // see AllowGaps
+	forks      []string // see AllowForks
+	repaired   time.Time
 	clockSteps []*clockStep
 }
 

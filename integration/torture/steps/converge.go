@@ -4,6 +4,7 @@ package steps
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 
-	"kvorum/integration/torture/mirrored"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 )
@@ -28,19 +28,20 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 	for _, n := range c.Nodes() {
 		attendNode(ctx, n, h)
 	}
+	failures := []error{h.Err()}
 	if h.Mentions("stray-logs") {
-		exportAndDelete(ctx, c, "partitions strays")
+		failures = append(failures, exportAndDelete(ctx, c, "partitions strays"))
 	}
 	if h.Mentions("records-set-aside") {
 		checkSetAside(c, h)
-		exportAndDelete(ctx, c, "partitions set-aside")
+		failures = append(failures, exportAndDelete(ctx, c, "partitions set-aside"))
 	}
 	for _, f := range h.All() {
 		if command := confirmation.FindString(f.Remedy); command != "" {
-			c.Run(ctx, "%s --yes", command)
+			failures = append(failures, c.Run(ctx, "%s --yes", command).Err())
 		}
 	}
-	if err := h.Err(); err != nil {
+	if err := errors.Join(failures...); err != nil {
 		return err
 	}
 	for _, n := range c.Brokers() {
@@ -53,6 +54,7 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 
 var (
 	confirmation = regexp.MustCompile(`topic purge [\w-]{22}|mirror resume \S+ --topics \S+ --accept-configs`)
+	damagedCopy  = regexp.MustCompile(`incomplete|corrupt|truncated`)
 	listedID     = regexp.MustCompile(`"id": "([^"]+)"`)
 )
 
@@ -61,11 +63,8 @@ const Forked timeline.Check = "forked-log"
 
 func checkSetAside(c *site.Cluster, h site.Health) {
 	for _, f := range h.Findings {
-		if f.Kind != "records-set-aside" || c.Damaged() || c.MetadataReverted.Load() {
-			continue
-		}
 		for _, partition := range f.Partitions {
-			if !strings.HasPrefix(partition, mirrored.Prefix) {
+			if f.Kind == "records-set-aside" && !c.MayHaveForked(partition) {
 				c.Site.Timeline.Fail(Forked, "%s of %s, on the brokers %v: %s", partition, c.Name, f.ReportedBy, f.Problem)
 			}
 		}
@@ -73,15 +72,20 @@ func checkSetAside(c *site.Cluster, h site.Health) {
 }
 
 // exportAndDelete discards copies that the cluster does not serve. If one held the last copy of an acknowledged record, the audit reports the loss.
-func exportAndDelete(ctx context.Context, c *site.Cluster, command string) {
+func exportAndDelete(ctx context.Context, c *site.Cluster, command string) error {
 	var ids []string
-	for _, match := range listedID.FindAllStringSubmatch(c.Run(ctx, "%s list -o json", command).Stdout, -1) {
+	list := c.Run(ctx, "%s list -o json", command)
+	for _, match := range listedID.FindAllStringSubmatch(list.Stdout, -1) {
 		ids = append(ids, match[1])
 	}
-	if len(ids) > 0 {
-		c.Run(ctx, "%s export -- %s", command, ids[0]) // A failback leaves a copy on every replica, and one export tests the command.
-		c.Run(ctx, "%s delete --yes -- %s", command, strings.Join(ids, " "))
+	if len(ids) == 0 {
+		return list.Err()
 	}
+	// A failback leaves a copy on every replica, and one export tests the command.
+	if export := c.Run(ctx, "%s export -- %s", command, ids[0]); export.Status != 0 && !damagedCopy.MatchString(export.Stderr) {
+		return export.Err()
+	}
+	return c.Run(ctx, "%s delete --yes -- %s", command, strings.Join(ids, " ")).Err()
 }
 
 // attendNode follows the runbooks of docs/operate/repair.md for a node whose disk has had a fault.

@@ -45,8 +45,8 @@ var (
 		regexp.MustCompile(`/data2?/kvorum-`),
 		regexp.MustCompile(site.MetadataDir),
 	}
-	// definesOffsets matches the files that decide which offsets a replica has, and captures the partition if there is only one.
-	definesOffsets = regexp.MustCompile(`/log-start-offset-checkpoint$|/([^/.]+)[^/]*/[^/]*\.(log|(segments|deletions|logstart)\.deleted)$`)
+	// definesStart matches the files with log start offsets, and captures the partition if there is only one.
+	definesStart = regexp.MustCompile(`/log-start-offset-checkpoint$|/([^/.]+)[^/]*/[^/]*\.(deletions|logstart)\.deleted$`)
 	// The guarantee excludes these files, and the deletion of the next ones.
 	neverDamaged = regexp.MustCompile(`(meta\.properties|recovery\.json|kvorum-reserve)$|kvorum-set-aside-`)
 	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
@@ -58,6 +58,7 @@ func (s step) corruptFiles(context.Context) error {
 	n.DiskAccess.Lock()
 	defer n.DiskAccess.Unlock()
 	n.Damaged.Store(true)
+	n.Cluster.AllowForks(site.AllPartitions)
 	if !s.oneIn(3) {
 		defer n.Stop(s.signal())()
 	}
@@ -83,7 +84,7 @@ func (s step) corruptFamily(family *regexp.Regexp) error {
 	s.rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
 	paths = paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths), len(paths)))]
 	for _, path := range paths {
-		if match := definesOffsets.FindStringSubmatch(path); match != nil {
+		if match := definesStart.FindStringSubmatch(path); match != nil {
 			n.Cluster.AllowGaps(cmp.Or(match[1], site.AllPartitions))
 		}
 	}
@@ -211,7 +212,7 @@ func deleteFile(f *os.File, _ []byte) (string, error) {
 	return "deleted", os.Remove(f.Name())
 }
 
-// corruptEveryReplica damages different batches of one topic on each broker. The guarantee does not extend that to compacted topics.
+// corruptEveryReplica damages different batches of one topic on each broker. It omits compacted topics, whose versions may be incompatible.
 func (s step) corruptEveryReplica(context.Context) error {
 	t := plan.Pick(s.rand, s.Topics.Where(func(t *workload.Topic) bool { return !t.Compacted })...)
 	brokers, result := s.Main.Brokers(), errSkipped

@@ -94,6 +94,7 @@ func (s step) restoreOldCopy(ctx context.Context) error {
 	onStoppedDisks(func(d site.Disk, saved string) { s.Must(CopyFiles(d.Dir, saved)) })
 	defer onStoppedDisks(func(d site.Disk, saved string) {
 		s.node.Damaged.Store(true)
+		s.node.Cluster.AllowForks(site.AllPartitions)
 		// The manual forbids the use of a metadata log from before a repair, which replaces the controller. Converge adds the node to the quorum again.
 		if identityOf(d.Dir) != identityOf(saved) {
 			s.Must(os.RemoveAll(filepath.Join(saved, site.MetadataDir)))

@@ -51,7 +51,13 @@ func (sys *System) CreateTopics(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	if !tiered {
+		return nil
+	}
+	// Nothing deletes the catalog's segments. If they rolled as often as the others, their open files would look like a leak.
+	return site.RetryFor(ctx, workload.ProgressTimeout, func(ctx context.Context) error {
+		return sys.Main.Run(ctx, "topic alter-config %s --set segment.ms=300000 --set segment.index.bytes=65536 --yes", site.CatalogTopic).Err()
+	})
 }
 
 func (sys *System) newTopicName() string { return fmt.Sprint(disposablePrefix, sys.lastTopic.Add(1)) }
@@ -199,10 +205,13 @@ func (s step) createDisposable(ctx context.Context, name string) error {
 // undelete gives the topic up if a fault interferes, because the restore window is short. A topic that is restored must be complete.
 func (s step) undelete(ctx context.Context, t *workload.Topic) error {
 	s.Topics.Remove(t)
-	if !s.Main.Run(ctx, "topic delete %s --yes", t.Name).MayRecur() && s.hold(ctx, t.Name) == nil &&
-		checkRecurrence(t, s.Main.Run(ctx, "topic restore --yes -- %v", t.ID)) == nil {
+	err := errSkipped
+	if !s.Main.Run(ctx, "topic delete %s --yes", t.Name).MayRecur() && s.hold(ctx, t.Name) == nil {
+		err = checkRecurrence(t, s.Main.Run(ctx, "topic restore --yes -- %v", t.ID))
+	}
+	if err == nil {
 		s.Topics.Add(t)
 		return nil
 	}
-	return cmp.Or(s.createDisposable(ctx, s.newTopicName()), errRejected)
+	return cmp.Or(s.createDisposable(ctx, s.newTopicName()), err)
 }

@@ -23,7 +23,7 @@ type Abandoned struct {
 	*objects
 	topic *Topic
 	last  int
-	// settled is a time after which every coordinator has received a confirmation. Until the next one, it can use the time of a wrong clock.
+	// settled is a time after which every coordinator has received a confirmation. Until the next one, it can use the time of a fast clock.
 	settled time.Time
 }
 
@@ -49,8 +49,8 @@ func (w *Abandoned) abandon(ctx context.Context, client *kgo.Client) {
 	if err != nil {
 		return
 	}
-	slow, fast := w.cluster.ClockErrors(w.settled)
-	lifetime := model.Lifetime{ExistsUntil: began.Add(age.Week - time.Second - slow)}
+	_, fast := w.cluster.ClockErrors(w.settled)
+	lifetime := model.Lifetime{ExistsUntil: began.Add(age.Week - time.Second - w.cluster.EarlyExpiry(began))}
 	if time.Since(began) < retryTime {
 		lifetime.GoneAfter = time.Now().Add(age.Week + age.Day + fast)
 	}

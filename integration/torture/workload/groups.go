@@ -69,11 +69,9 @@ func (ts *Topics) Named(name string) *Topic {
 	return ts.Where(func(t *Topic) bool { return t.Name == name })[0]
 }
 
-// offsetsMayHaveExpired takes the time at which a group last sent a commit that was acknowledged. The guarantee lets a coordinator with a slow clock
-// and a delayed confirmation write offsets that expire early.
+// offsetsMayHaveExpired takes the time at which a group last sent a commit that was acknowledged.
 func offsetsMayHaveExpired(c *site.Cluster, active time.Time) bool {
-	slow, _ := c.ClockErrors(active)
-	return time.Since(active) >= age.Week-slow
+	return time.Since(active) >= age.Week-c.EarlyExpiry(active)
 }
 
 // Group is a consumer group whose members come and go. Together, they must skip no record, and the cluster must lose none of their commits.
