@@ -47,6 +47,7 @@ func (j job) perform(t *testing.T) {
 	}()
 	ctx, s := t.Context(), site.New(t, events, j.Dir, j.Binary)
 	defer s.Close()
+	defer site.Background(ctx, s.ExitOnSignal)()
 	main := s.StartCluster(ctx, "main", j.Plan.Layout)
 	r.system = &steps.System{Site: s, Main: main, Topics: workload.NewTopics(main, j.Plan.Seed), Previous: j.Previous}
 	defer r.system.Topics.Close()

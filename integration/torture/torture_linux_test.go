@@ -142,7 +142,9 @@ func (j job) spawn(t *testing.T) {
 	select {
 	case <-child.Done():
 	case <-interrupted.Done():
-		t.Fatal("the run was interrupted") // The cleanup kills the processes and removes the disk images.
+		child.Signal(syscall.SIGTERM)
+		<-child.Done()
+		t.Fatal("the run was interrupted") // The cleanup removes the disk images.
 	}
 	if err := child.Err(); err != nil {
 		t.Errorf("%v; see %s", err, filepath.Join(j.Dir, "harness.log"))

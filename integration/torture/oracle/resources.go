@@ -70,11 +70,21 @@ func (r *Resources) scrapeAll(ctx context.Context) {
 		for name, slack := range processMetrics {
 			r.add(name+" of "+process, series[name], slack)
 		}
-		r.add("metric series of "+process, float64(len(series)), seriesSlack)
+		r.add("metric series of "+process, countSeries(series), seriesSlack)
 		r.mu.Lock()
 		r.tasks.Observe(series)
 		r.mu.Unlock()
 	}
+}
+
+// countSeries omits the series of request types. There are 200 for each type that a node has served, so a new role adds thousands at one time.
+func countSeries(series map[string]float64) (count float64) {
+	for name := range series {
+		if !strings.Contains(name, `request="`) {
+			count++
+		}
+	}
+	return count
 }
 
 var scraper = http.Client{Timeout: 2 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true}}

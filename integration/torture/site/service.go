@@ -153,12 +153,16 @@ func (n *Node) Stop(signal syscall.Signal) (release func()) {
 	}
 }
 
-func (n *Node) stop(signal syscall.Signal) {
-	v := &n.service
+// hold prevents a restart, and returns the latest process, if there is one.
+func (v *service) hold() *process.Process {
 	v.mu.Lock()
-	p := v.process
+	defer v.mu.Unlock()
 	v.stops, v.signaled = v.stops+1, true
-	v.mu.Unlock()
+	return v.process
+}
+
+func (n *Node) stop(signal syscall.Signal) {
+	p := n.service.hold()
 	if p == nil || !p.Running() {
 		return
 	}

@@ -5,9 +5,11 @@
 package site
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -93,6 +95,22 @@ func (s *Site) Close() {
 	for _, n := range s.Nodes() {
 		n.Retire()
 	}
+}
+
+// ExitOnSignal kills the servers and exits on SIGTERM. Other processes die with their parent, but a server that has executed itself again after
+// a repair does not.
+func (s *Site) ExitOnSignal(ctx context.Context) {
+	signaled, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
+	defer stop()
+	if <-signaled.Done(); ctx.Err() != nil {
+		return
+	}
+	for _, n := range s.Nodes() {
+		if p := n.service.hold(); p != nil {
+			p.Signal(syscall.SIGKILL)
+		}
+	}
+	os.Exit(1)
 }
 
 // Clusters returns the clusters that have nodes.
