@@ -105,7 +105,7 @@ func (a *attempt) excludeIncompatible(ctx context.Context, first *filling) (f *f
 			c, used := f.lossless[s.Name]
 			alone := f.Splice
 			alone.Sources = []core.Compaction{c}
-			return used && !alone.Safe()
+			return used && (!alone.Safe() || f.Outdated(c))
 		})
 		if i < 0 {
 			return first, nil

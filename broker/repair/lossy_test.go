@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/repair/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -154,5 +155,36 @@ func TestIdenticalBatchOfALossyCopyNeedsNoForce(t *testing.T) {
 	p[0].retry()
 	if p[0].expectKeys("abcdefghijkl"); p[0].log.DeletionNote().Overcompacted() {
 		t.Error("the log has stored a loss")
+	}
+}
+
+// Replica 1 has purged the tombstone of key k, and replica 2 has only its value. The damaged log has applied the tombstone without purging it.
+func TestRepairDoesNotCombineAValueWithItsPurgedTombstone(t *testing.T) {
+	for _, lossy := range []bool{false, true} {
+		p := newPartition(t, 3, true)
+		p.put("ak", []byte("old"))
+		p[:2].put("k", nil)
+		p[:2].put("bc", []byte("old"))
+		p[:2].put("z", []byte("old"))
+		for day := range 4 {
+			p[1].compact(day)
+		}
+		if lossy {
+			p[1:2].put("c", []byte("truncated"))
+			p[1].compact(5)
+			must(t, p[1].log.TruncateTo(6))
+		}
+		r := p[0]
+		r.compact(0)
+		r.corruptAndScrub(0, 2, 3)
+		a := &attempt{log: r.log, own: core.Compaction{Known: true, Cleaned: 6}, failures: map[string]error{}, skip: core.Range{To: 6}, force: lossy}
+		a.sources = []Source{{Name: "uncompacted", Read: p[2].serve}, {Name: "purged", Read: p[1].serve}}
+		segment, err := r.log.BeginRepair(t.Context(), 0, testNow)
+		must(t, err)
+		f, err := a.fill(t.Context(), segment.Patches[0])
+		must(t, err)
+		must(t, r.commit(t.Context(), a, segment, []*filling{f}))
+		segment.Close()
+		r.expectKeys(map[bool]string{false: "abcz", true: "abz"}[lossy])
 	}
 }

@@ -182,6 +182,8 @@ func (s Splice) Safe() bool {
 		return false
 	case s.Identical(), !s.Compacted():
 		return true
+	case slices.ContainsFunc(s.Sources, s.Outdated):
+		return false
 	case s.fits():
 		return !slices.ContainsFunc(s.Sources, func(source Compaction) bool { return s.revives(source) || s.Regrown && s.orphans(source) })
 	case s.Partial && (s.Differs || s.cleaned() && !s.Aligned): // The rest of the corrupt bytes would no longer match the rest of the range.
@@ -193,6 +195,13 @@ func (s Splice) Safe() bool {
 	}
 	return !slices.ContainsFunc(s.Sources, func(source Compaction) bool {
 		return !source.Known || s.revives(source) || s.orphans(source) || source.Purged > s.From && s.InTransaction
+	})
+}
+
+// Outdated reports whether another source has purged tombstones in the range that a source may not have applied yet.
+func (s Splice) Outdated(source Compaction) bool {
+	return slices.ContainsFunc(s.Sources, func(other Compaction) bool {
+		return other != source && other.Purged > s.From && source.Cleaned < min(s.To, other.Purged)
 	})
 }
 
