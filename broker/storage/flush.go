@@ -14,15 +14,35 @@ import (
 )
 
 // Flush makes all appended records durable and advances the recovery point to the log end offset at the time of the call. Appends and reads can run
-// concurrently.
+// concurrently. Flush also makes the manifest and the segment list durable.
 func (l *Log) Flush() error {
 	l.flushing.Lock()
-	defer l.flushing.Unlock()
-	return l.flush()
+	err := l.flush()
+	l.flushing.Unlock() // An acknowledgment must not wait for the segment list.
+	if err != nil {
+		return err
+	}
+	return l.failFlush(l.flushList())
 }
 
-// flush implements Flush. l.flushing must be held.
+// flush makes the records and the manifest durable. l.flushing must be held.
 func (l *Log) flush() error {
+	if err := l.flushRecords(); err != nil {
+		return err
+	}
+	return l.failFlush(l.syncManifest())
+}
+
+// failFlush takes the log offline unless err is nil.
+func (l *Log) failFlush(err error) error {
+	if err == nil {
+		return nil
+	}
+	return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
+}
+
+// flushRecords is the part of Flush that an acknowledgment needs. l.flushing must be held.
+func (l *Log) flushRecords() error {
 	if err := l.check(); err != nil {
 		return err
 	}
@@ -34,10 +54,10 @@ func (l *Log) flush() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest(), l.syncManifest(), l.flushList())
+		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest())
 	}
 	if err != nil {
-		return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
+		return l.failFlush(err)
 	}
 	l.recoveryPoint.Store(int64(w.end))
 	return nil
@@ -223,7 +243,10 @@ func (l *Log) finish() error {
 	if none {
 		return nil
 	}
-	return l.flush()
+	if err := l.flush(); err != nil {
+		return err
+	}
+	return l.failFlush(l.flushList())
 }
 
 // complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -139,7 +138,7 @@ func (l *Log) CompleteFlush() error {
 	}
 	if l.RecoveryPoint() < target.end && target.commit != 0 {
 		if err := l.options.WAL.Sync(target.commit); err != nil {
-			return l.fail(fmt.Errorf("flush log %s: %w", l.options.Partition, err))
+			return l.failFlush(err)
 		}
 	}
 	d.mu.Lock()
@@ -154,7 +153,7 @@ func (l *Log) CompleteFlush() error {
 	return nil
 }
 
-// flushUpTo calls Flush unless the recovery point reaches an offset, possibly through a concurrent flush.
+// flushUpTo flushes the records unless the recovery point reaches an offset, possibly through a concurrent flush.
 func (l *Log) flushUpTo(to kafka.Offset) error {
 	if l.RecoveryPoint() >= to {
 		return nil
@@ -164,7 +163,7 @@ func (l *Log) flushUpTo(to kafka.Offset) error {
 	if l.RecoveryPoint() >= to {
 		return nil
 	}
-	return l.flush()
+	return l.flushRecords()
 }
 
 // finishAppend completes a due flush if the log has no write-ahead log.
@@ -177,10 +176,10 @@ func (l *Log) finishAppend() error {
 
 // flushRecovered flushes a log with flush.messages=1 after recovery. A kill can leave records in the page cache that were still waiting for their flush.
 func (l *Log) flushRecovered() error {
-	if l.config.Load().FlushMessages != 1 {
+	if l.config.Load().FlushMessages != 1 || l.RecoveryPoint() >= l.LogEnd() {
 		return nil
 	}
-	return l.flushUpTo(l.LogEnd())
+	return l.Flush()
 }
 
 // releaseWAL must succeed before the log's segments change other than by an append (see wal.WAL.Release).

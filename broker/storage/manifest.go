@@ -178,7 +178,7 @@ func (l *Log) updateManifest() error {
 
 // syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. l.flushing must be held.
 func (l *Log) syncManifest() error {
-	if !l.derived.unsynced || l.check() != nil {
+	if !l.derived.unsynced && !l.derived.manifest.Incomplete() || l.check() != nil {
 		return nil
 	}
 	err := l.due.synced(l.derived.manifest.Sync())

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -61,6 +62,16 @@ func (s *segmentList) decode(text []byte) {
 	s.dirty = !slices.Equal(s.encode(), text)
 }
 
+// dropIfStale empties a decoded list that release 0.9.0 may have left outdated, and reports whether it did. That release ignores a file that is not exactly
+// one copy, and removes the manifest. names lists the files of the directory.
+func (s *segmentList) dropIfStale(names []string) bool {
+	stale := s.dirty && len(s.bases) > 0 && len(logfile.Offsets(names, manifest.Suffix)) == 0
+	if stale {
+		s.bases, s.gap, s.hasGap = nil, 0, false
+	}
+	return stale
+}
+
 // decodeCopy reads the lines after a header, if they start with the exact output of encode. A torn write may follow them.
 func (s *segmentList) decodeCopy(body string) {
 	var read segmentList
@@ -89,7 +100,9 @@ func (l *Log) readList(names []string) error {
 	if err != nil {
 		return err
 	}
-	l.list.decode(text)
+	if l.list.decode(text); l.list.dropIfStale(names) {
+		return l.removeList() // Open may create a manifest before it replaces the list.
+	}
 	return nil
 }
 
@@ -114,7 +127,7 @@ func (l *Log) relist() error {
 		return nil
 	}
 	l.list.bases = bases
-	if len(before) > 0 {
+	if len(before) > 0 || l.list.hasGap {
 		return l.replaceList()
 	}
 	l.appendList()
@@ -133,10 +146,18 @@ func (l *Log) listRolled(old, active *segment) error {
 	}
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
+	if len(l.list.bases) == 0 { // A log that was never flushed has no manifest yet, so its list would look stale.
+		if err := l.derived.manifest.Save(); err != nil {
+			return err
+		}
+	}
 	if old.size.Load() > 0 && !slices.Contains(l.list.bases, old.base) {
 		l.list.bases = append(l.list.bases, old.base)
 	}
 	l.list.bases = append(l.list.bases, active.base)
+	if l.list.hasGap { // Release 0.9.0 would not find the gap in a file with several copies.
+		return unlessExhausted(l.storeList())
+	}
 	l.appendList()
 	return nil
 }
@@ -162,14 +183,19 @@ func (l *Log) replaceList() error {
 	if err := l.storeList(); err == nil || l.list.hasGap || vfs.SyncFailed(err) {
 		return err
 	}
-	if err := l.fs().Remove(l.at(segmentListFile)); err != nil && !errors.Is(err, errNotExist) {
-		return err
-	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.removeList(); err != nil {
 		return err
 	}
 	l.appendList()
 	return nil
+}
+
+// removeList durably removes the file.
+func (l *Log) removeList() error {
+	if err := l.fs().Remove(l.at(segmentListFile)); err != nil && !errors.Is(err, errNotExist) {
+		return err
+	}
+	return vfs.SyncDir(l.fs(), l.dir)
 }
 
 // storeList atomically and durably replaces the file with one copy of the list. l.list.mu must be held.

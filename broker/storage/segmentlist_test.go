@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -84,6 +85,76 @@ func TestSegmentListOnFullDisk(t *testing.T) {
 	must(t, l.Flush())
 	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
 		t.Errorf("the flush did not restore the list: %q, %v", text, err)
+	}
+}
+
+func TestAcknowledgmentLeavesListAndManifestToFlushAndClose(t *testing.T) {
+	for _, finish := range []func(*Log) error{(*Log).Flush, (*Log).Close} {
+		l := listedLog(t, pebblevfs.NewMem())
+		appendSegments(t, l, nil, []kafka.Offset{7})
+		if must(t, l.flushUpTo(8)); l.RecoveryPoint() != 8 || !l.list.dirty || !l.derived.unsynced {
+			t.Error("the acknowledgment must flush the records, and neither the list nor the manifest")
+		}
+		if must(t, finish(l)); l.list.dirty || l.derived.unsynced {
+			t.Error("the list or the manifest is not durable")
+		}
+	}
+}
+
+func TestSegmentListWithGapHasOneCopy(t *testing.T) {
+	l := listedLog(t, pebblevfs.NewMem())
+	must(t, l.MarkGap(3))
+	must(t, l.Roll(testNow))
+	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
+		t.Errorf("release 0.9.0 cannot read %q, %v", text, err)
+	}
+}
+
+func TestAppendedSegmentListAppliesUnlessDowngraded(t *testing.T) {
+	for _, downgraded := range []bool{false, true} {
+		mem := pebblevfs.NewMem()
+		o := testOptions(t, mem, "/orders-3")
+		o.Lost = func(Loss) {}
+		l := mustOpen(t, o)
+		appendSegments(t, l, []kafka.Offset{0}, []kafka.Offset{1})
+		appendSegments(t, l, nil, []kafka.Offset{2})
+		must(t, l.Abandon())
+		must(t, mem.Remove(l.at(logfile.Name(2, logfile.Log))))
+		if downgraded {
+			must(t, mem.Remove(l.at(logfile.Name(testNow, manifest.Suffix))))
+		}
+		stray := CheckStraySegments(mem, l.dir)
+		if loss := mustOpen(t, o).Loss(); (loss == nil) != downgraded || (stray == nil) != downgraded {
+			t.Errorf("downgraded %t: got the loss %v and the stray log error %v", downgraded, loss, stray)
+		}
+	}
+}
+
+func TestSealedSizeBecomesDurableAfterFullDisk(t *testing.T) {
+	for _, rewrite := range []bool{false, true} {
+		mem, full := pebblevfs.NewCrashableMem(), false
+		l := listedLog(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, manifest.Suffix) {
+				return syscall.ENOSPC
+			}
+			return nil
+		})))
+		full = !rewrite
+		must(t, l.Roll(testNow))
+		must(t, l.Flush())
+		if full = true; rewrite {
+			must(t, l.derived.manifest.Rewrite())
+		}
+		full = false
+		must(t, l.Flush())
+		crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
+		names, err := crashed.List(l.dir)
+		must(t, err)
+		m, err := manifest.Read(crashed, l.dir, names)
+		must(t, err)
+		if e, _ := m.Segment(6); !e.Sealed || l.derived.manifest.Incomplete() {
+			t.Errorf("rewrite %t: the sealed size is not durable: %+v", rewrite, e)
+		}
 	}
 }
 

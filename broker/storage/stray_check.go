@@ -26,6 +26,7 @@ func CheckStraySegments(fs vfs.FS, dir string) error {
 	}
 	var list segmentList
 	list.decode(text)
+	list.dropIfStale(names)
 	bases := logfile.Offsets(names, logfile.Log)
 	if len(bases) == 0 { // A log with one segment has no list. Otherwise the manifest is no evidence, because it retains the entries of deleted segments.
 		bases = logfile.Offsets(m.Names(), logfile.Log)

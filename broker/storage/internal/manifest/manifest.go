@@ -48,6 +48,7 @@ type Manifest struct {
 	mu      sync.Mutex
 	entries map[string]string // by file name
 	unsaved []string
+	retried bool // see Incomplete
 }
 
 // New returns an empty manifest without any file I/O.
@@ -180,7 +181,14 @@ func (m *Manifest) encode(generation kafka.Offset, all bool) (text []byte, names
 func (m *Manifest) retry(names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.unsaved = append(m.unsaved, names...)
+	m.unsaved, m.retried = append(m.unsaved, names...), true
+}
+
+// Incomplete reports whether a write has failed, and Save and Sync have not yet made its entries durable.
+func (m *Manifest) Incomplete() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.retried
 }
 
 // Save appends the changed entries to the file, without an fsync. If the disk is full, it leaves them to the next call.
@@ -215,7 +223,14 @@ func (m *Manifest) Sync() error {
 	if err != nil {
 		return err
 	}
-	return vfs.SyncAndClose(f, path)
+	err = vfs.SyncAndClose(f, path)
+	if err == nil && m.Incomplete() { // After a failed Rewrite, the file is new.
+		err = vfs.SyncDir(m.fs, m.dir)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.retried = m.retried && (err != nil || len(m.unsaved) > 0)
+	return err
 }
 
 // Rewrite durably removes the deleted and outdated entries from the disk. If the disk is full, it removes all entries, and Save writes them again.
