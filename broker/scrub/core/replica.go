@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"slices"
 	"strconv"
+	"strings"
 
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
@@ -65,7 +66,7 @@ type Replica struct {
 	Requested bool `json:"requested,omitempty"`
 	// Unknown is true until the first pass of a replica that existed without a state file.
 	Unknown bool `json:"unknown,omitempty"`
-	// PeerFailures counts the consecutive passes with a Pass.PeerFailure, and PeerFailure is the latest one.
+	// PeerFailures counts the consecutive passes with a Pass.PeerFailure, and PeerFailure is the latest one, or empty if its broker is no longer a replica.
 	PeerFailures int    `json:"peer_failures,omitempty"`
 	PeerFailure  string `json:"peer_failure,omitempty"`
 	// Uncompared is true if some step of the latest pass found none of the other replicas available.
@@ -125,6 +126,8 @@ func (r *Replica) Due(nowMs, intervalMs int64) bool {
 		return true
 	case intervalMs <= 0:
 		return false
+	case r.PeerFailures > 1 && r.PeerFailure == "": // The failure of a removed replica may have hidden the failure of another replica.
+		return true
 	case r.Pass.StartedMs != 0 || r.Unknown && nowMs >= r.SinceMs+aging.ScaleMs(unknownDelayMs):
 		return true
 	}
@@ -257,7 +260,14 @@ func (r *Replica) Compared(peer kafka.BrokerID, compared scrubbing.Range, confli
 	return i < 0 && len(conflicts) > 0
 }
 
-// DropObsolete forgets the mismatches with brokers that are no longer replicas, and in records that are no longer local.
+// DropObsolete forgets the mismatches and failed comparisons with brokers that are no longer replicas, and the mismatches in records
+// that are no longer local.
 func (r *Replica) DropObsolete(replicas []kafka.BrokerID, localStart kafka.Offset) {
 	r.Mismatches = slices.DeleteFunc(r.Mismatches, func(m Mismatch) bool { return m.To <= localStart || !slices.Contains(replicas, m.Peer) })
+	if r.PeerFailure != "" && !slices.ContainsFunc(replicas, func(id kafka.BrokerID) bool { return strings.HasPrefix(r.PeerFailure, peerPrefix(id)) }) {
+		r.PeerFailure = ""
+	}
 }
+
+// peerPrefix is the start of a PeerFailure. The state file identifies the peer only by this text.
+func peerPrefix(peer kafka.BrokerID) string { return "broker " + strconv.Itoa(int(peer)) + ": " }

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"reflect"
 	"slices"
 	"testing"
@@ -104,6 +105,26 @@ func TestFailuresAreReportedAndDoNotEndScrubbing(t *testing.T) {
 			t.Errorf("after %d failed comparisons: %+v", want+1, r)
 		}
 	}
+}
+
+func TestFailedComparisonEndsWithThePeersReplica(t *testing.T) {
+	r := Replica{SinceMs: now}
+	failPass := func(peer kafka.BrokerID) {
+		r.Advance(Step{PeerFailure: PeerFailure(peer, errors.New("denied"))}, now)
+		r.Finish()
+	}
+	expect := func(problems int, due bool, replicas ...kafka.BrokerID) {
+		t.Helper()
+		if r.DropObsolete(replicas, 0); len(r.Problems(1, now, week)) != problems || r.Due(now, week) != due {
+			t.Errorf("with replicas %v: got %+v, want %d problems and due = %t", replicas, r, problems, due)
+		}
+	}
+	failPass(23)
+	failPass(23)
+	expect(1, false, 1, 2, 23)
+	expect(0, true, 1, 2)
+	failPass(2)
+	expect(1, false, 1, 2)
 }
 
 func TestReplicaWithUnknownHistoryIsDueSoon(t *testing.T) {

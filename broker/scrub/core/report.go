@@ -13,7 +13,7 @@ const minOverdueMs = 3_600_000
 
 // PeerFailure describes a failed comparison.
 func PeerFailure(peer kafka.BrokerID, err error) string {
-	return fmt.Sprintf("broker %d: %v", peer, err)
+	return peerPrefix(peer) + err.Error()
 }
 
 // AddTo adds the replica to a status.
@@ -56,7 +56,7 @@ func (r *Replica) Problems(self kafka.BrokerID, nowMs, intervalMs int64) (all []
 			Impact: "files may be corrupt", Remedy: "check the broker's log and disk; the broker retries, and `kvorum cluster scrub` does so immediately",
 		})
 	}
-	if r.PeerFailures > 1 {
+	if r.PeerFailures > 1 && r.PeerFailure != "" {
 		all = append(all, problem.Problem{
 			Kind: problem.ScrubFailed, Warning: true, Partitions: []string{r.Name().String()},
 			Summary: fmt.Sprintf("broker %d has repeatedly failed to compare its replicas with %s", self, r.PeerFailure),
