@@ -214,6 +214,8 @@ type localCatalog struct {
 	// loading hides the catalog, as after a restart.
 	loading atomic.Bool
 	lost    sync.Map
+	// rejecting makes Append fail.
+	rejecting atomic.Bool
 	// unread is another broker's record, which only Sync applies.
 	unread atomic.Pointer[core.Record]
 }
@@ -248,6 +250,9 @@ func (c *localCatalog) Sync(ctx context.Context, _ core.Partition) error {
 }
 
 func (c *localCatalog) Append(_ context.Context, records ...core.Record) error {
+	if c.rejecting.Load() {
+		return errors.New("the write is rejected")
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range records {

@@ -182,6 +182,29 @@ func TestDeposedLeaderStopsItsUpload(t *testing.T) {
 	})
 }
 
+func TestRejectedCatalogWriteIsReportedWhileItIsNeeded(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*fixture){
+		"leader change":  func(f *fixture) { f.replica.leads.Store(false) },
+		"config change":  func(f *fixture) { f.replica.log.SetConfig(topicConfig("remote.log.copy.disable", "true")) },
+		"topic deletion": func(f *fixture) { f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withService(t, func(f *fixture) {
+				f.catalog.rejecting.Store(true)
+				f.produce(1, 10)
+				for range 20 {
+					time.Sleep(5 * time.Second)
+					f.expectProblem(problem.RemoteCopyFailing)
+				}
+				end(f)
+				time.Sleep(time.Second)
+				f.expectProblem("")
+			})
+		})
+	}
+}
+
 func TestRetentionNeedsACompleteCatalogAndConfirmedMetadata(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {

@@ -70,8 +70,12 @@ func (c *Catalogs) write(ctx context.Context, to route, values [][]byte) error {
 	if err := c.writes.SendUnlessMoved(ctx, to.leader, w, to.moved); err != nil {
 		return err
 	}
-	to.recordWrite(w.err)
-	if w.err != nil {
+	switch {
+	case denied(w.err):
+		return fmt.Errorf("%w; %s", w.err, remedyDenied)
+	case permanent(w.err):
+		return fmt.Errorf("%w; check the topic's configs, the brokers' clocks and the log of broker %d", w.err, to.leader)
+	case w.err != nil:
 		return w.err
 	}
 	return to.awaitApplied(ctx, w.end)

@@ -123,13 +123,21 @@ func TestRetriesAndDenials(t *testing.T) {
 		m.stop()
 		denial := w.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{key}, Error: kerr.TopicAuthorizationFailed})
 		m.start()
-		if err := m.Append(w.ctx, copied(first, 1)...); errcode.CodeOf(err) != errcode.TopicAuthorizationFailed || !m.reports("super.users") {
+		err := m.Append(w.ctx, copied(first, 1)...)
+		if errcode.CodeOf(err) != errcode.TopicAuthorizationFailed || m.reports("super.users") != (key == kmsg.Fetch) ||
+			key == kmsg.Produce && !strings.Contains(err.Error(), "super.users") {
 			t.Errorf("%s is denied, but Append returned %v with problems %v", key.Name(), err, m.Problems())
 		}
 		denial.Remove()
 		w.await("the recovery", func() bool { return m.Append(w.ctx, copied(first, 1)...) == nil && len(m.Problems()) == 0 })
 	}
 	m.wantComplete(first, 2)
+
+	// The broker may never write to this partition again, so a rejection must leave no problem.
+	w.cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Produce}, Times: 1, Error: kerr.InvalidTimestamp})
+	if err := m.Append(w.ctx, copied(first, 2)...); errcode.CodeOf(err) != errcode.InvalidTimestamp || len(m.Problems()) > 0 {
+		t.Errorf("the write is rejected, but Append returned %v with problems %v", err, m.Problems())
+	}
 }
 
 func TestRestartReadsOnlyTheTail(t *testing.T) {

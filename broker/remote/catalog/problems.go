@@ -17,11 +17,13 @@ const (
 	impactStopped = "the affected tiered partitions do not copy or delete remote segments, so local disks fill up; some remote records may be unreadable"
 	remedyLimit   = "increase " + config.RemoteCatalogBytesKey + " on every broker with a rolling restart"
 	remedyFull    = remedyLimit + ", or reduce the retention of tiered topics; a higher segment.bytes and kvorum.remote.copy.max.age.ms slow the growth"
+	remedyDenied  = "add the principal that brokers use on the inter-broker listener to super.users, or allow it READ and WRITE on the topic"
 	remedyAccept  = "set the cluster config kvorum.remote.metadata.accept.incomplete=true until this problem disappears, " +
 		"and then run `kvorum storage remote verify`"
 )
 
-// Problems returns what keeps the catalog from being complete and current.
+// Problems returns what keeps the catalog from being complete and current. A failed write is reported by the caller of Append, because only the caller
+// knows whether the write is still needed.
 func (c *Catalogs) Problems() []problem.Problem {
 	im := c.cfg.Images.Load()
 	if im.At().Offset == kafka.NoOffset {
@@ -103,14 +105,11 @@ func (s *shard) problems() (problems []problem.Problem) {
 			"if a later release wrote the record, upgrade this broker; if the record was produced by mistake, "+remedyAccept)
 	}
 	switch {
-	case denied(s.readErr) || denied(s.writeErr):
-		add(problem.RemoteCatalogUnavailable, "the brokers' principal is not authorized to read or write "+Topic,
-			"add the principal that brokers use on the inter-broker listener to super.users, or allow it READ and WRITE on the topic")
+	case denied(s.readErr):
+		add(problem.RemoteCatalogUnavailable, "the brokers' principal is not authorized to read "+Topic, remedyDenied)
 	case s.readErr != nil && time.Since(s.failingSince) >= stallTime:
 		add(problem.RemoteCatalogUnavailable, fmt.Sprintf("%s cannot be read: %v", Topic, s.readErr),
 			"make sure that the partition has a leader, and that this broker can reach the leader's inter-broker listener")
-	case s.writeErr != nil:
-		add(problem.RemoteCatalogUnavailable, fmt.Sprintf("the leader rejects writes to %s: %v", Topic, s.writeErr), "check the topic's configs and the leader's log")
 	}
 	return problems
 }

@@ -28,9 +28,9 @@ type shard struct {
 	seeks int
 	// accepts counts the times that the operator has accepted an incomplete fold. Each one makes a checkpoint due, so that it survives a crash.
 	accepts int
-	// readErr is the reason why fetches have failed since failingSince, or nil. writeErr is the reason why the last write was rejected for good, or nil.
-	readErr, writeErr error
-	failingSince      time.Time
+	// readErr is the reason why fetches have failed since failingSince, or nil.
+	readErr      error
+	failingSince time.Time
 	// changed is closed and replaced by every update.
 	changed chan struct{}
 }
@@ -151,14 +151,4 @@ func (s *shard) forgetDeleted(im *image.Image) {
 			}
 		}
 	})
-}
-
-// recordWrite records the leader's response to a write.
-func (s *shard) recordWrite(err error) {
-	if err != nil && !permanent(err) {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.writeErr = err
 }
