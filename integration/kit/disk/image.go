@@ -154,7 +154,8 @@ func (m *Image) Fill() {
 	m.stopFilling = func() {
 		cancel()
 		filling.Wait()
-		if err := errors.Join(f.Close(), os.Remove(f.Name())); err != nil {
+		// Without the flush, a power loss could bring the file back.
+		if err := errors.Join(f.Close(), os.Remove(f.Name()), run("sync", m.dir)); err != nil {
 			m.t.Error(err)
 		}
 	}
