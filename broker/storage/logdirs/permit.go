@@ -49,14 +49,15 @@ func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
 	if ctx.Err() != nil {
 		return func(*directory) (deletion.Permit, bool) { return deletion.Permit{}, false }, false
 	}
+	p := &d.permits
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if errors.Is(err, deletion.ErrLegacyControllers) {
+		p.failure, p.clockLead = nil, 0 // Deletions now wait for neither a controller nor another clock.
 		return func(*directory) (deletion.Permit, bool) {
 			return deletion.Permit{NowMs: requestedMs, Customary: true}, true
 		}, false
 	}
-	p := &d.permits
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	if err != nil && p.failure == nil {
 		d.o.Logger.Warn("retention and compaction wait for a controller to confirm the configs", "error", err)
 	}

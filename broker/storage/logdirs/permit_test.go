@@ -108,6 +108,19 @@ func TestOutageOfLegacyControllersDelaysNothingAndProvesNothing(t *testing.T) {
 	})
 }
 
+func TestLegacyControllersEndTheWarningsOfEarlierConfirmations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		x.leadMs.Store(86_400_000)
+		x.up.Store(true)
+		x.after(t, time.Hour, 0, 0, 1, problem.ClockAhead)
+		x.up.Store(false)
+		x.after(t, time.Hour, 0, 0, 1, problem.RetentionUnconfirmed, problem.ClockAhead)
+		x.legacy.Store(true)
+		x.after(t, time.Hour, 3, 0, 1)
+	})
+}
+
 func TestFastClockDeletesNothingAndIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newOutage(t)
