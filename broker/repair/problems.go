@@ -28,6 +28,7 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 	for _, d := range r.Status().Open {
 		all = append(all, d.problem(r.cfg.Self))
 	}
+	all = append(all, r.snapshotProblems()...)
 	for _, dir := range r.cfg.Dirs.Unreliable() {
 		all = append(all, problem.Problem{
 			Kind: problem.DiskUnreliable, Warning: true,

@@ -96,11 +96,16 @@ func (r *Repairer) Run(ctx context.Context) {
 	}
 }
 
-// RepairAll makes one attempt for each corrupt segment that is not backing off.
+// RepairAll makes one attempt for each corrupt segment and each lost snapshot of remote records that is not backing off.
 func (r *Repairer) RepairAll(ctx context.Context) {
 	corrupt := map[segmentKey]bool{}
 	for _, l := range r.cfg.Replicas.Logs() {
 		_ = l.ResumeProducers() // Retention may have deleted the corrupt range. The log reports its own failure.
+		if key := snapshotKey(l); l.NeedsRemoteSnapshot() {
+			if corrupt[key] = true; r.due(key) {
+				r.trySnapshot(ctx, l)
+			}
+		}
 		for _, base := range segmentsOf(l, func(storage.Corruption) bool { return true }) {
 			key := segmentKey{l, base}
 			if corrupt[key] = true; r.due(key) {

@@ -22,6 +22,8 @@ type Source struct {
 	InSync bool
 	// Read returns about maxBytes of batches from an offset on, but at least one batch. They are valid until the next call.
 	Read func(ctx context.Context, from kafka.Offset, maxBytes int) (Reply, error)
+	// Snapshot is like storage.RemoteRecords.Snapshot. It is nil unless the source is the bucket.
+	Snapshot func(ctx context.Context, until kafka.Offset) ([]byte, kafka.Offset, error)
 }
 
 // Reply is the result of reading from a Source.

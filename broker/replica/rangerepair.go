@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	remotecore "kvorum/broker/remote/core"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/repair"
 	repaircore "kvorum/broker/repair/core"
@@ -70,7 +71,7 @@ func (p *Partition) awaitsRepair(err error, at kafka.Offset) bool {
 	if !found { // The aborted transactions can depend on an earlier range.
 		d, found = p.owner.repairer.Find(p.Log(), func(repair.Damage) bool { return true })
 	}
-	return found && d.State != repair.Unrecoverable
+	return found && d.State != repair.Unrecoverable || !found && p.Log().NeedsRemoteSnapshot()
 }
 
 // repairHost implements repair.Replicas.
@@ -121,7 +122,7 @@ func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll f
 		}
 	}
 	if ps.tiered(l) {
-		sources = append(sources, repair.Source{Name: "the bucket", Read: p.readBucket})
+		sources = append(sources, repair.Source{Name: "the bucket", Read: p.readBucket, Snapshot: p.bucketSnapshot})
 	}
 	return sources, func() {
 		for _, link := range links {
@@ -155,7 +156,7 @@ func (p *Partition) readPeer(ctx context.Context, links map[kafka.BrokerID]Link,
 	return repair.ReplyIn(partition, from)
 }
 
-// readBucket reads the remote copy of records that are also local.
+// readBucket reads the remote copy of records, even if they are also local.
 func (p *Partition) readBucket(ctx context.Context, from kafka.Offset, maxBytes int) (repair.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
 	defer cancel()
@@ -179,4 +180,32 @@ func (p *Partition) readBucket(ctx context.Context, from kafka.Offset, maxBytes 
 			return repair.Reply{Answer: repaircore.Intact, Next: got.End, Records: got.Records}, err
 		}
 	}
+}
+
+// bucketSnapshot implements repair.Source.Snapshot. It skips the remote segments that end too late or in another history.
+func (p *Partition) bucketSnapshot(ctx context.Context, until kafka.Offset) ([]byte, kafka.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
+	defer cancel()
+	l := p.Log()
+	for last := until - 1; last >= l.LogStart(); {
+		segment, start, err := p.owner.remote.Bootstrap(ctx, p.remoteID(), l.EpochAt(last), last)
+		if err != nil {
+			return nil, 0, err
+		}
+		if start.End <= until && len(start.ProducerSnapshot) > 0 && lastEpochOf(segment) == l.EpochAt(segment.Last) {
+			return start.ProducerSnapshot, start.End, nil
+		}
+		last = segment.Start - 1
+	}
+	return nil, l.LogStart(), nil
+}
+
+// lastEpochOf returns the leader epoch of the last record of a remote segment.
+func lastEpochOf(segment remotecore.Segment) kafka.LeaderEpoch {
+	for _, e := range slices.Backward(segment.Epochs) {
+		if e.Start <= segment.Last {
+			return e.Epoch
+		}
+	}
+	return kafka.NoEpoch
 }

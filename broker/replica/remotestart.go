@@ -137,12 +137,7 @@ func (q remoteStartQuery) after(ctx context.Context, record kafka.EpochOffset) (
 	if err != nil {
 		return nil, err
 	}
-	end := kafka.EpochOffset{Epoch: record.Epoch, Offset: start.End}
-	for _, e := range segment.Epochs {
-		if e.Start <= segment.Last {
-			end.Epoch = e.Epoch
-		}
-	}
+	end := kafka.EpochOffset{Epoch: lastEpochOf(segment), Offset: start.End}
 	leader, err := q.epochEnd(ctx, end.Epoch)
 	if err != nil {
 		return nil, err

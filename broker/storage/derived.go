@@ -157,7 +157,7 @@ func (l *Log) auditAborted(segments ...*segment) error {
 			continue
 		}
 		list, state, err := l.deriveUnlocked(s)
-		if errors.Is(err, batchscan.ErrLegacy) || errors.Is(err, producer.ErrCorrupt) { // No repair would make the index derivable.
+		if errors.Is(err, batchscan.ErrLegacy) || errors.Is(err, producer.ErrCorrupt) { // The index may never become derivable.
 			continue
 		}
 		if err := l.storeAudited(state, list, err); err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
@@ -26,6 +27,8 @@ type derivedFiles struct {
 	unsynced bool
 	// rebuilding serializes the rebuilds that run without Log.appending, and is acquired before it.
 	rebuilding sync.Mutex
+	// needsRemoteSnapshot is true from a replay that lacked the state of the remote records until RestoreRemoteSnapshot succeeds.
+	needsRemoteSnapshot atomic.Bool
 }
 
 // loadManifest reads the manifest of a log that is being opened.

@@ -22,6 +22,10 @@ func (l *Log) CheckProducers() error {
 	if c == nil {
 		return nil
 	}
+	if errors.Is(c.Err, errNoRemoteSnapshot) {
+		return errcode.New(errcode.KafkaStorageError, "the producers and transactions of %s are unknown until a snapshot is restored from remote storage; "+
+			"see `kvorum cluster health`", c.Partition)
+	}
 	return errcode.New(errcode.KafkaStorageError, "the producers and transactions of %s are unknown until the corrupt offsets %d to %d are repaired; "+
 		"see `kvorum cluster health`", c.Partition, c.From, c.To-1)
 }
@@ -39,6 +43,9 @@ func (l *Log) ResumeProducers() error {
 	c := l.suspended.Load()
 	if err := l.check(); err != nil || c == nil || l.corruptionIn(c.From, c.To) != nil {
 		return err
+	}
+	if errors.Is(c.Err, errNoRemoteSnapshot) && l.NeedsRemoteSnapshot() {
+		return nil
 	}
 	for _, s := range *l.segments.Load() {
 		s.aborted.MarkLost(nil)

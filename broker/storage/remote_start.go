@@ -85,16 +85,22 @@ func (r RemoteStart) parse() (*checkpoint.Epochs, error) {
 	if epochs.Len() == 0 && r.LogStart < r.End {
 		return nil, fmt.Errorf("no leader epoch starts before offset %d", r.End)
 	}
-	entries, err := producer.ParseSnapshot(r.ProducerSnapshot)
+	_, err = parseRemoteSnapshot(r.ProducerSnapshot, r.End)
+	return epochs, err
+}
+
+// parseRemoteSnapshot validates an untrusted producer snapshot for an offset, and returns its entries.
+func parseRemoteSnapshot(data []byte, at kafka.Offset) ([]producer.Entry, error) {
+	entries, err := producer.ParseSnapshot(data)
 	if err != nil {
 		return nil, err
 	}
 	for _, e := range entries {
-		if last, _ := e.Last(); max(last.LastOffset, e.TransactionFirst) >= r.End {
-			return nil, fmt.Errorf("the snapshot at offset %d has later records of producer %d", r.End, e.ID)
+		if last, _ := e.Last(); max(last.LastOffset, e.TransactionFirst) >= at {
+			return nil, fmt.Errorf("the snapshot at offset %d has later records of producer %d", at, e.ID)
 		}
 	}
-	return epochs, nil
+	return entries, nil
 }
 
 // RestartFromRemote removes all local records and continues the log at r.End with the given leader epochs and producer state. r is untrusted, and is

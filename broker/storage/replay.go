@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sort"
@@ -63,7 +64,7 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 }
 
 // loadProducers loads the latest snapshot, and folds the batches from there up to an offset into the producer state. It suspends the state if any of them is
-// corrupt.
+// corrupt, or if the state of the remote records is unknown.
 func (l *Log) loadProducers(to kafka.Offset) error {
 	l.producing.Lock()
 	l.replaying = true // A concurrent SetHighWatermark must not publish the last stable offset of a partial state.
@@ -75,7 +76,7 @@ func (l *Log) loadProducers(to kafka.Offset) error {
 	l.producing.Lock()
 	l.placeReset(l.producers)
 	l.producing.Unlock()
-	all, corrupt := *l.segments.Load(), l.corruptionIn(from, to)
+	all, corrupt := *l.segments.Load(), cmp.Or(l.unknownRemoteRange(from), l.corruptionIn(from, to))
 	for i := max(floor(all, from), 0); corrupt == nil && from < to && i < len(all) && all[i].base < to; i++ {
 		s := all[i]
 		if err = l.replaySegment(s, from, to); batchscan.IsCorrupt(err) {

@@ -160,7 +160,8 @@ func (l *Log) persistSnapshot(base kafka.Offset) error {
 	if err == nil {
 		err = l.storeSnapshot(base, data)
 	}
-	if FaultOf(err) == CorruptionFault || vfs.Exhausted(err) { // Retaining the segments would resolve neither. Open reports a loss if it needs the snapshot.
+	if FaultOf(err) == CorruptionFault || vfs.Exhausted(err) { // Retaining the segments would resolve neither.
+		l.requestRemoteSnapshot(base)
 		l.logger.Warn("cannot rebuild producer snapshot", "partition", l.options.Partition.String(), "offset", int64(base), "error", err)
 		return nil
 	}

@@ -67,8 +67,8 @@ func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Off
 	}
 	open, ok := l.derived.manifest.OpenTransactions(first)
 	if !ok {
-		return nil, 0, fmt.Errorf("%w: no snapshot has the open transactions of the remote records before offset %d; move %s away to fetch the partition from "+
-			"another replica", producer.ErrCorrupt, first, l.dir)
+		l.requestRemoteSnapshot(first)
+		return nil, 0, fmt.Errorf("%w before offset %d; see `kvorum cluster health` for the repair", errNoRemoteSnapshot, first)
 	}
 	states.Load(open, first)
 	return states, first, nil

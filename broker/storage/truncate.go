@@ -210,7 +210,7 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 	if _, err := s.aborted.All(); err != nil {
 		list, err := l.planReplay(s.base, to).run()
-		if err := l.storeAborted(s, list, err); batchscan.IsCorrupt(err) {
+		if err := l.storeAborted(s, list, err); batchscan.IsCorrupt(err) || errors.Is(err, errNoRemoteSnapshot) {
 			s.aborted.Distrust()
 		} else if err != nil {
 			return 0, err

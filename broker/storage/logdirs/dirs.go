@@ -410,8 +410,8 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	if err != nil && !(errors.Is(err, checkpoint.ErrCorrupt) && d.isBlank(e)) {
 		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
 		// the followers would truncate their copies.
-		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; write the topic ID to the file, or move %s away to fetch the partition "+
-			"from another replica", err, path)
+		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; the broker fetches the partition again if another replica "+
+			"is the leader; otherwise write the topic ID to the file", err)
 	}
 	if !ok {
 		d.o.Logger.Warn("log has no topic ID and becomes a stray unless it is assigned one", "path", path, "error", err)

@@ -52,7 +52,7 @@ func verifyCommand() *cobra.Command {
 			}
 			if len(v.Findings) > 0 {
 				return exit.UnhealthyError(fmt.Sprintf("%d problems in %s: at startup, a broker truncates a corrupt log tail and rebuilds missing indexes; "+
-					"for other corruption, check that another replica is in sync, then stop the broker and delete the partition's directory to replicate it again",
+					"for other corruption, start the broker and run `kvorum cluster scrub`, so that the broker repairs the files from the other copies",
 					len(v.Findings), args[0]))
 			}
 			return nil

@@ -1,0 +1,64 @@
+package replica
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"kvorum/broker/storage/producer"
+	"kvorum/internal/kafka"
+)
+
+func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
+	const open = 257 // The manifest records at most 256 open transactions.
+	for name, boundary := range map[string]bool{"at the end of a remote segment": true, "inside a remote segment": false} {
+		t.Run(name, func(t *testing.T) {
+			w := newTieredPairOf(t, func(w *tieredPair) {
+				w.publish(topicConfig("orders", "internal.segment.bytes", "1000000"))
+				for id := range kafka.ProducerID(open + 8) {
+					if w.leader.transactional("orders", id, 0); id >= open && id%2 == 1 {
+						must(t, w.leader.led("orders").Log().Roll(0))
+					}
+				}
+			})
+			w.leader.ps.rules.Timeout = testTimeout
+			b, l, want := w.leader, w.leader.led("orders").Log(), open+5
+			if !boundary { // The follower rolls after the first batch of the third remote segment.
+				source := l
+				b, l = w.follower, w.replica(t).Log()
+				must(t, l.RestartAtStartOf(source))
+				for range 2 {
+					s, err := source.Read(l.LogEnd(), 1, source.LogEnd(), true)
+					must(t, err)
+					var records bytes.Buffer
+					_, err = s.WriteTo(&records)
+					s.Release()
+					must(t, err)
+					_, err = l.AppendFollower(records.Bytes(), 0)
+					must(t, err)
+					must(t, l.Roll(0))
+				}
+				l.SetHighWatermark(l.LogEnd())
+				evictTo(t, l, l.Layout().Segments[1].Base)
+			}
+			names, err := b.fs.List(l.Dir())
+			must(t, err)
+			for _, name := range names {
+				if strings.HasSuffix(name, ".snapshot") {
+					must(t, b.fs.Remove(b.fs.PathJoin(l.Dir(), name)))
+				}
+			}
+			if _, err := l.LendSegment(l.LocalStart()); err == nil || len(b.ps.repairer.Problems()) != 1 {
+				t.Fatalf("got %v and the problems %v without a snapshot", err, b.ps.repairer.Problems())
+			}
+			b.ps.repairer.RepairAll(t.Context())
+			s, err := l.LendSegment(l.LocalStart())
+			must(t, err)
+			defer s.Release()
+			entries, err := producer.ParseSnapshot(s.ProducerSnapshot)
+			if problems := b.ps.repairer.Problems(); err != nil || len(entries) != want || len(problems) > 0 {
+				t.Errorf("got %d producers, %v and the problems %v; want %d producers", len(entries), err, problems, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,52 @@
+package storage
+
+import (
+	"errors"
+	"io"
+	"testing"
+
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/internal/kafka"
+)
+
+func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
+	restartWithoutSnapshots := func(x *tiered, clean bool) {
+		x.stop(clean)
+		x.remove(logfile.Snapshot, ".manifest.deleted")
+		x.open()
+		x.SetHighWatermark(40)
+	}
+	for name, lose := range map[string]func(*tiered, bool){
+		"lost files": func(x *tiered, clean bool) {
+			x.expireTo(20)
+			restartWithoutSnapshots(x, clean)
+		},
+		"corrupt segment deleted before its repair": func(x *tiered, clean bool) {
+			corruptBatch(x.t, x.mem, x.Log, 15)
+			restartWithoutSnapshots(x, clean)
+			x.expireTo(20)
+		},
+	} {
+		forBothShutdowns(t, name, func(t *testing.T, clean bool) {
+			x := newTiered(t)
+			x.must(x.Flush())
+			records, outage := storagetest.ReadAll(t, x.Log, 1<<20), io.ErrClosedPipe
+			remote := RemoteRecords{
+				Snapshot: func(kafka.Offset) ([]byte, kafka.Offset, error) { return nil, 0, nil },
+				Read:     func(kafka.Offset) ([]byte, kafka.Offset, error) { return records, 40, outage },
+			}
+			lose(x, clean)
+			x.wantStarts(0, 20)
+			if err := x.RestoreRemoteSnapshot(remote); !errors.Is(err, outage) {
+				t.Fatalf("got %v during an outage of the bucket", err)
+			}
+			if x.must(x.ResumeProducers()); !x.NeedsRemoteSnapshot() || x.CheckProducers() == nil || x.LastStable() > 1 {
+				t.Fatalf("the log does not wait for the open transaction at offset 1; its last stable offset is %d", x.LastStable())
+			}
+			outage = nil
+			x.must(x.RestoreRemoteSnapshot(remote), x.CheckProducers(), x.CheckDerived(20), x.CheckDerived(30))
+			x.wantHistory()
+		})
+	}
+}
