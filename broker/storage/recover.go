@@ -88,7 +88,8 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 			return end, err
 		}
 	}
-	if len(l.snapshots) == 0 && l.closedWithoutProducers(end) { // Close writes a snapshot unless the log has never had a batch with a producer ID.
+	// Close writes a snapshot unless the log has never had a batch with a producer ID. An intact log with remote records always has a snapshot.
+	if len(l.snapshots) == 0 && l.closedWithoutProducers(end) && !l.hasRemoteRecords(all[0].base) {
 		l.suspended.Store(nil)
 		l.producers.Clear(end)
 		return end, nil

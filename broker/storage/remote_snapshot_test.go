@@ -50,3 +50,28 @@ func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
+	x := emptyTiered(t)
+	appendN(t, x.Log, 10, 1, 100, 1)
+	x.must(x.Roll(testNow), x.Flush())
+	x.SetHighWatermark(10)
+	x.expireTo(10)
+	for i, step := range []struct {
+		removed   []string
+		suspended bool
+	}{
+		{nil, false},
+		{[]string{".manifest.deleted"}, false},              // as release 0.9.0 leaves the log
+		{[]string{logfile.Deleted, logfile.History}, false}, // as Apache Kafka leaves the log
+		{[]string{".manifest.deleted", logfile.Snapshot}, true},
+		{nil, true},
+	} {
+		x.stop(true)
+		x.remove(step.removed...)
+		x.open()
+		if x.wantStarts(0, 10); (x.CheckProducers() != nil) != step.suspended || x.NeedsRemoteSnapshot() != step.suspended {
+			t.Fatalf("restart %d: got %v, want a suspension: %t", i, x.CheckProducers(), step.suspended)
+		}
+	}
+}
