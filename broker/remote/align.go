@@ -10,23 +10,26 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// alignmentSource returns the segment whose leader epochs a follower has yet to examine (see core.Catalog.AlignmentSource).
+// alignmentSource returns the segment whose leader epochs a replica has yet to examine. A leader only restores lost epochs.
 func (d decision) alignmentSource(t *tracked) (core.Segment, bool) {
-	if d.leads || d.leader.Mode != core.Tiered {
+	if d.leader.Mode != core.Tiered {
 		return core.Segment{}, false
 	}
-	source, found := d.leader.Catalog.AlignmentSource(d.leader.Log)
+	source, found := d.leader.Catalog.LostEpochsSource(d.leader.Log)
+	if !found && !d.leads {
+		source, found = d.leader.Catalog.AlignmentSource(d.leader.Log)
+	}
 	examined := t.examined.Load()
 	return source, found && (examined == nil || *examined != alignment{source.ID, d.leader.Log.Start})
 }
 
-// alignment identifies the inputs of an attempt to align a follower's leader epochs, so that an attempt that changed nothing is not repeated.
+// alignment identifies the inputs of an attempt to align a replica's leader epochs, so that an attempt that changed nothing is not repeated.
 type alignment struct {
 	source   core.SegmentID
 	logStart kafka.Offset
 }
 
-// align replaces a follower's leader epochs with those of a remote segment, if that lets the follower delete more of its local segments.
+// align replaces a replica's leader epochs with those of a remote segment, if that lets the replica find more of its records in remote storage.
 func (s *Service) align(ctx context.Context, t *tracked) error {
 	r, err := s.synchronize(ctx, t)
 	if err != nil {
@@ -54,7 +57,7 @@ func (s *Service) align(ctx context.Context, t *tracked) error {
 		if replaced, err := r.log.ReplaceEpochs(r.layout.Epochs, epochs); !replaced {
 			return cmp.Or(err, errNoWork)
 		}
-		s.cfg.Logger.Info("follower adopted the leader epochs of a remote segment", "partition", t.name.TopicPartition.String(), "last_offset", source.Last)
+		s.cfg.Logger.Info("replica adopted the leader epochs of a remote segment", "partition", t.name.TopicPartition.String(), "last_offset", source.Last)
 	}
 	t.examined.Store(&alignment{source.ID, r.layout.Start})
 	return nil

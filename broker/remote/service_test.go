@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/config"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/record"
 )
@@ -362,5 +363,23 @@ func TestBackupSharesTheCopyQuota(t *testing.T) {
 		if waited := time.Since(began); waited < 15*time.Second || f.service.Stats().CopyThrottled != waited {
 			f.Fatalf("the backup waited for %s, and the statistics are %+v", waited, f.service.Stats())
 		}
+	})
+}
+
+func TestLeaderRestoresTheLostEpochsOfRemoteRecords(t *testing.T) {
+	t.Parallel()
+	withService(t, func(f *fixture) {
+		l := f.replica.log
+		f.produce(3, 10)
+		f.expect(time.Second, 3)
+		l.Evict(3)
+		f.expect(time.Second, 3)
+		if replaced, err := l.ReplaceEpochs(l.Outline().Epochs, []kafka.EpochStart{{Start: 3}}); !replaced || l.LocalStart() != 3 {
+			f.Fatalf("got %v and local start offset %d", err, l.LocalStart())
+		}
+		if f.expect(time.Minute, 3); l.EpochAt(0) != 0 {
+			f.Fatalf("got the epochs %v", l.Outline().Epochs)
+		}
+		f.expectProblem("")
 	})
 }

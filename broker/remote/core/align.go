@@ -36,9 +36,56 @@ func (c *Catalog) AlignmentSource(l Log) (source Segment, found bool) {
 	return Segment{}, false
 }
 
+// lacksRemoteEpochs reports whether a log has leader epochs only for its local records, as after the loss of its leader epoch checkpoint.
+func (l Log) lacksRemoteEpochs() bool {
+	return l.Start < l.LocalStart() && len(l.Epochs) > 0 && l.Epochs[0].Start >= l.LocalStart()
+}
+
+// LostEpochsSource returns the remote segment that precedes the local records of a log that has lost the leader epochs of its remote records. A segment
+// that shares the log's first epoch has the same history. Otherwise, all candidates must agree on the epoch of the preceding record. One of them has the
+// log's history, because a replica deletes only local records that have a copy.
+func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
+	if !l.lacksRemoteEpochs() {
+		return Segment{}, false
+	}
+	last, own := l.LocalStart()-1, l.Epochs[0].Epoch
+	if e, ok := c.Find(l, last); ok {
+		return e.Segment, true
+	}
+	var histories []Segment
+	for epoch := range c.epochs {
+		switch copies := c.StartingPoints(epoch, last); {
+		case len(copies) == 0:
+		case epoch == own:
+			return copies[0], true
+		case epoch < own:
+			histories = append(histories, copies[0])
+		}
+	}
+	if len(histories) != 1 {
+		return Segment{}, false
+	}
+	return histories[0], true
+}
+
+// withLostEpochs is Aligned for the result of LostEpochsSource. It adds the epochs of the remote records, and changes the epoch of no local record.
+func (l Log) withLostEpochs(source Segment, uploaded []kafka.EpochStart) ([]kafka.EpochStart, bool) {
+	last := l.LocalStart() - 1
+	i, j := epochAt(uploaded, last), epochAt(source.Epochs, last)
+	if i < 0 || j < 0 || uploaded[i].Epoch != source.Epochs[j].Epoch || uploaded[i].Epoch > l.Epochs[0].Epoch {
+		return nil, false
+	}
+	all := slices.Concat(uploaded[max(epochAt(uploaded, l.Start), 0):i+1], l.Epochs)
+	all[0].Start = max(all[0].Start, l.Start)
+	return slices.CompactFunc(all, func(a, b kafka.EpochStart) bool { return a.Epoch == b.Epoch }), true
+}
+
 // Aligned returns the epochs of a log in which those up to the end of a source segment are replaced by the uploaded ones. It returns false unless both
 // lists agree on the segment's last offset, which proves that they describe the same history, and the result finds more of the log in remote storage.
 func (c *Catalog) Aligned(l Log, source Segment, uploaded []kafka.EpochStart) ([]kafka.EpochStart, bool) {
+	if lost, ok := c.LostEpochsSource(l); ok && lost.ID == source.ID {
+		return l.withLostEpochs(source, uploaded)
+	}
 	own, other := epochAt(l.Epochs, source.Last), epochAt(uploaded, source.Last)
 	if own < 0 || other < 0 || l.Epochs[own].Epoch != uploaded[other].Epoch || source.Last < l.Start {
 		return nil, false

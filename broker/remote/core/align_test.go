@@ -60,3 +60,25 @@ func TestFollowerAlignsItsEpochs(t *testing.T) {
 		})
 	}
 }
+
+func TestLostEpochsAreRestoredOnlyFromTheSameHistory(t *testing.T) {
+	ours, diverged := remote(1, 0, 99, 0, 0, 2, 50), remote(2, 0, 99, 0, 0, 1, 50)
+	for name, c := range map[string]struct {
+		own, want []kafka.EpochStart
+		copies    []Segment
+	}{
+		"intact":          {epochs(0, 0, 2, 50), nil, []Segment{ours}},
+		"a shared epoch":  {epochs(2, 100), epochs(0, 0, 2, 50), []Segment{ours, diverged}},
+		"a shared record": {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{remote(3, 0, 150, 0, 0, 2, 50, 3, 100), diverged}},
+		"one history":     {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{ours}},
+		"two histories":   {epochs(3, 100), nil, []Segment{ours, diverged}},
+		"a later history": {epochs(1, 100), nil, []Segment{ours}},
+	} {
+		l := leaderWith(t, c.copies...)
+		l.Log.Epochs, l.Log.Segments = c.own, local(100, 400)
+		source, found := l.Catalog.LostEpochsSource(l.Log)
+		if got, ok := l.Catalog.Aligned(l.Log, source, source.Epochs); found != (c.want != nil) || ok != found || !slices.Equal(got, c.want) {
+			t.Errorf("%s: got the source %+v and the epochs %v, want %v", name, source, got, c.want)
+		}
+	}
+}
