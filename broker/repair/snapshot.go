@@ -33,6 +33,13 @@ func (r *Repairer) trySnapshot(ctx context.Context, l *storage.Log) {
 	r.segments[snapshotKey(l)] = &progress{backoff: backoff, retryAt: r.cfg.Clock.Now().Add(backoff)}
 }
 
+// CannotRestoreSnapshot reports whether a log still needs the producer snapshot of its remote records after a failed attempt.
+func (r *Repairer) CannotRestoreSnapshot(l *storage.Log) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return l.NeedsRemoteSnapshot() && r.segments[snapshotKey(l)] != nil
+}
+
 func (r *Repairer) restoreSnapshot(ctx context.Context, l *storage.Log) error {
 	sources, closeSources, err := r.cfg.Replicas.Sources(l)
 	if err != nil {
@@ -65,7 +72,7 @@ func (r *Repairer) snapshotProblems() (all []problem.Problem) {
 				Kind: problem.LogCorrupt, Partitions: []string{l.Partition().String()},
 				Summary: fmt.Sprintf("broker %d is restoring a lost producer snapshot from remote storage", r.cfg.Self),
 				Impact:  "while this replica is the leader, uploads, idempotent producers and read_committed consumers may have to wait",
-				Remedy:  "wait; if this persists, move the leadership to another broker, and look for \"cannot restore producer snapshot\" in the broker's log",
+				Remedy:  "wait; if this persists, look for \"cannot restore producer snapshot\" in the broker's log",
 			})
 		}
 	}

@@ -182,13 +182,17 @@ func (p *Partition) readBucket(ctx context.Context, from kafka.Offset, maxBytes 
 	}
 }
 
-// bucketSnapshot implements repair.Source.Snapshot. It skips the remote segments that end too late or in another history.
+// bucketSnapshot implements repair.Source.Snapshot. It skips the remote segments that end too late or in another history, and damaged snapshots.
 func (p *Partition) bucketSnapshot(ctx context.Context, until kafka.Offset) ([]byte, kafka.Offset, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
 	defer cancel()
 	l := p.Log()
 	for last := until - 1; last >= l.LogStart(); {
 		segment, start, err := p.owner.remote.Bootstrap(ctx, p.remoteID(), l.EpochAt(last), last)
+		if damaged, ok := errors.AsType[*reader.DamagedStateError](err); ok {
+			last = damaged.Start - 1
+			continue
+		}
 		if err != nil {
 			return nil, 0, err
 		}

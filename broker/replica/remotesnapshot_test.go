@@ -2,16 +2,24 @@ package replica
 
 import (
 	"bytes"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
 )
 
 func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 	const open = 257 // The manifest records at most 256 open transactions.
-	for name, boundary := range map[string]bool{"at the end of a remote segment": true, "inside a remote segment": false} {
+	for name, test := range map[string]struct{ inside, corrupt, outage bool }{
+		"at the end of a remote segment": {},
+		"inside a remote segment":        {inside: true},
+		"corrupt remote snapshot":        {corrupt: true},
+		"after an outage":                {outage: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			w := newTieredPairOf(t, func(w *tieredPair) {
 				w.publish(topicConfig("orders", "internal.segment.bytes", "1000000"))
@@ -23,7 +31,7 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 			})
 			w.leader.ps.rules.Timeout = testTimeout
 			b, l, want := w.leader, w.leader.led("orders").Log(), open+5
-			if !boundary { // The follower rolls after the first batch of the third remote segment.
+			if test.inside { // The follower rolls after the first batch of the third remote segment.
 				source := l
 				b, l = w.follower, w.replica(t).Log()
 				must(t, l.RestartAtStartOf(source))
@@ -51,7 +59,18 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 			if _, err := l.LendSegment(l.LocalStart()); err == nil || len(b.ps.repairer.Problems()) != 1 {
 				t.Fatalf("got %v and the problems %v without a snapshot", err, b.ps.repairer.Problems())
 			}
-			b.ps.repairer.RepairAll(t.Context())
+			if test.corrupt {
+				indexes, err := filepath.Glob(filepath.Join(w.root, "*", "*", "*.indexes"))
+				must(t, err)
+				must(t, os.Truncate(indexes[1], 1))
+			}
+			if test.outage {
+				w.wantHandoverDuringOutage(t)
+			}
+			eventually(t, "the restore", func() bool {
+				b.ps.repairer.RepairAll(t.Context())
+				return !l.NeedsRemoteSnapshot()
+			})
 			s, err := l.LendSegment(l.LocalStart())
 			must(t, err)
 			defer s.Release()
@@ -60,5 +79,21 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 				t.Errorf("got %d producers, %v and the problems %v; want %d producers", len(entries), err, problems, want)
 			}
 		})
+	}
+}
+
+// wantHandoverDuringOutage checks that a leader without a snapshot requests one handover, and only after its restore has failed.
+func (w *tieredPair) wantHandoverDuringOutage(t *testing.T) {
+	ps, controller := w.leader.ps, &handoverController{code: errcode.NewLeaderElected}
+	ps.controller = controller
+	w.publish(isr("orders", 0, other, self))
+	w.unloaded.Store(true)
+	defer w.unloaded.Store(false)
+	r := &repairs{ps: ps, backoffs: map[*Partition]*repairBackoff{}}
+	for _, want := range []int{0, 1, 1} {
+		if r.maybeRepair(t.Context(), w.leader.led("orders")); controller.requests != want {
+			t.Fatalf("got %d requests for a handover, want %d", controller.requests, want)
+		}
+		ps.repairer.RepairAll(t.Context())
 	}
 }

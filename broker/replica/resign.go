@@ -34,7 +34,7 @@ func (p *Partition) needsCopy() bool {
 func (p *Partition) resignation(im *image.Image, resigned bool) core.Resignation {
 	ps, l := p.owner, p.Log()
 	state := im.Partition(p.topicID, p.name.Partition)
-	if l == nil || l.Corruption() == nil || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
+	if l == nil || l.Corruption() == nil && !l.NeedsRemoteSnapshot() || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
 		return core.KeepLeading
 	}
 	p.mu.Lock()
@@ -44,7 +44,10 @@ func (p *Partition) resignation(im *image.Image, resigned bool) core.Resignation
 		return d.Unreplicated || blocks && d.State == repair.Waiting && l.CheckEpochEnd(d.To, d.To) != nil
 	})
 	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
-	return core.CorruptLeader{NeedsCopy: p.needsCopy(), Stalled: stalled, Resigned: resigned, ISR: len(state.ISR), MinISR: minISR}.Resignation()
+	return core.CorruptLeader{
+		NeedsCopy: p.needsCopy(), Stalled: stalled, LacksSnapshot: ps.repairer.CannotRestoreSnapshot(l),
+		Resigned: resigned, ISR: len(state.ISR), MinISR: minISR,
+	}.Resignation()
 }
 
 // resignCorrupt carries out a resignation that was decided for an image.

@@ -10,8 +10,18 @@ import (
 	"kvorum/internal/kafka"
 )
 
+// DamagedStateError means that a retry cannot read the state at the end of the remote segment that starts at offset Start.
+type DamagedStateError struct {
+	Start kafka.Offset
+	cause error
+}
+
+func (e *DamagedStateError) Error() string { return e.cause.Error() }
+func (e *DamagedStateError) Unwrap() error { return e.cause }
+
 // Bootstrap returns a segment that holds the record with the given leader epoch and offset, and the state with which a follower continues after that
-// segment. The caller sets LogStart, and must not modify the slices.
+// segment. The caller sets LogStart, and must not modify the slices. If the segment's objects are corrupt or missing, the error is a
+// *DamagedStateError.
 func (r *Reader) Bootstrap(ctx context.Context, p core.Partition, epoch kafka.LeaderEpoch, offset kafka.Offset) (core.Segment, storage.RemoteStart, error) {
 	var chosen core.Segment
 	var start storage.RemoteStart
@@ -25,6 +35,9 @@ func (r *Reader) Bootstrap(ctx context.Context, p core.Partition, epoch kafka.Le
 			start, err = t.stateAfter(s)
 			return err
 		})
+		if permanent(err) {
+			return &DamagedStateError{Start: candidates[0].Start, cause: err}
+		}
 		return err
 	})
 	r.mu.Lock()

@@ -73,6 +73,8 @@ type CorruptLeader struct {
 	NeedsCopy bool
 	// Stalled is true if the corruption blocks an in-sync follower, so that nothing can be committed.
 	Stalled bool
+	// LacksSnapshot is true if the restore of the producer snapshot from the bucket has failed. The records are intact, so the replica stays in the ISR.
+	LacksSnapshot bool
 	// Resigned is true if a recent resignation has not led to a repair. Corrupt replicas would otherwise pass the leadership back and forth.
 	Resigned    bool
 	ISR, MinISR int
@@ -95,9 +97,9 @@ const (
 // Resignation returns what the leader must do.
 func (c CorruptLeader) Resignation() Resignation {
 	switch {
-	case c.ISR <= 1, !c.Stalled && (!c.NeedsCopy || c.Resigned):
+	case c.ISR <= 1, !c.Stalled && (!c.NeedsCopy && !c.LacksSnapshot || c.Resigned):
 		return KeepLeading
-	case c.ISR > c.MinISR:
+	case c.ISR > c.MinISR && (c.NeedsCopy || c.Stalled):
 		return LeaveISR
 	case c.Stalled:
 		return HandOverOrLeaveISR
