@@ -76,7 +76,7 @@ const (
 	RemoteReplicaIncomplete Kind = "remote-replica-incomplete"
 	// RemoteCatalogIncomplete is a partition of __remote_log_metadata from which the broker has lost or skipped records.
 	RemoteCatalogIncomplete Kind = "remote-catalog-incomplete"
-	// RemoteCatalogUnavailable is a __remote_log_metadata topic that the broker cannot create, read or write.
+	// RemoteCatalogUnavailable is a __remote_log_metadata topic that the broker cannot create or read.
 	RemoteCatalogUnavailable Kind = "remote-catalog-unavailable"
 	// RemoteCatalogAtRisk is a config that allows the loss of records from __remote_log_metadata.
 	RemoteCatalogAtRisk Kind = "remote-catalog-at-risk"
