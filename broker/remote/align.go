@@ -29,7 +29,7 @@ type alignment struct {
 	logStart kafka.Offset
 }
 
-// align replaces a replica's leader epochs with those of a remote segment, if that lets the replica find more of its records in remote storage.
+// align replaces a replica's leader epochs with a remote segment's epochs, if that lets the replica find more of its records in remote storage.
 func (s *Service) align(ctx context.Context, t *tracked) error {
 	r, err := s.synchronize(ctx, t)
 	if err != nil {

@@ -103,7 +103,7 @@ func (r *repairs) repairAll(ctx context.Context) {
 }
 
 // rebuildOvercompacted updates the eligibility of all replicas, and rebuilds the overcompacted ones. They precede other repairs, because all followers of a
-// partition can be affected at once, and it then rejects acks=all writes.
+// partition can be affected together, and it then rejects acks=all writes.
 func (r *repairs) rebuildOvercompacted(ctx context.Context, hosted []*Partition) {
 	r.updateEligibility(hosted)
 	for _, p := range hosted {

@@ -36,41 +36,48 @@ func (c *Catalog) AlignmentSource(l Log) (source Segment, found bool) {
 	return Segment{}, false
 }
 
-// lacksRemoteEpochs reports whether a log has leader epochs only for its local records, as after the loss of its leader epoch checkpoint.
-func (l Log) lacksRemoteEpochs() bool {
-	return l.Start < l.LocalStart() && len(l.Epochs) > 0 && l.Epochs[0].Start >= l.LocalStart()
+// lacksRemoteEpochs reports whether a log has no leader epochs for its first remote records, as after the loss of its leader epoch checkpoint. Local
+// retention may since have passed the first epoch. Compaction can explain that state too, so it counts only if those records cannot be found.
+func (c *Catalog) lacksRemoteEpochs(l Log) bool {
+	if l.Start >= l.LocalStart() || len(l.Epochs) == 0 || l.Epochs[0].Start <= l.Start {
+		return false
+	}
+	_, found := c.Find(l, l.Start)
+	return !found || l.Epochs[0].Start >= l.LocalStart()
 }
 
-// LostEpochsSource returns the remote segment that precedes the local records of a log that has lost the leader epochs of its remote records. A segment
-// that shares the log's first epoch has the same history. Otherwise, all candidates must agree on the epoch of the preceding record. One of them has the
-// log's history, because a replica deletes only local records that have a copy.
+// LostEpochsSource returns the remote segment that precedes the first leader epoch of a log that has lost the earlier ones. A segment that shares that
+// epoch has the same history. Otherwise, the preceding record must be remote, and all of its copies, including deleted ones, must agree on its epoch.
+// One of them has the log's history, because a replica deletes only local records that have a copy.
 func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
-	if !l.lacksRemoteEpochs() {
+	if !c.lacksRemoteEpochs(l) {
 		return Segment{}, false
 	}
-	last, own := l.LocalStart()-1, l.Epochs[0].Epoch
+	last, own := l.Epochs[0].Start-1, l.Epochs[0].Epoch
 	if e, ok := c.Find(l, last); ok {
 		return e.Segment, true
 	}
 	var histories []Segment
-	for epoch := range c.epochs {
+	uncertain := last >= l.LocalStart()
+	for epoch, x := range c.epochs {
 		switch copies := c.StartingPoints(epoch, last); {
 		case len(copies) == 0:
+			uncertain = uncertain || epoch <= own && x.deletedEnd > last
 		case epoch == own:
 			return copies[0], true
 		case epoch < own:
 			histories = append(histories, copies[0])
 		}
 	}
-	if len(histories) != 1 {
+	if uncertain || len(histories) != 1 {
 		return Segment{}, false
 	}
 	return histories[0], true
 }
 
-// withLostEpochs is Aligned for the result of LostEpochsSource. It adds the epochs of the remote records, and changes the epoch of no local record.
+// withLostEpochs is Aligned for the result of LostEpochsSource. It adds the missing epochs, and changes no epoch that the log knows.
 func (l Log) withLostEpochs(source Segment, uploaded []kafka.EpochStart) ([]kafka.EpochStart, bool) {
-	last := l.LocalStart() - 1
+	last := l.Epochs[0].Start - 1
 	i, j := epochAt(uploaded, last), epochAt(source.Epochs, last)
 	if i < 0 || j < 0 || uploaded[i].Epoch != source.Epochs[j].Epoch || uploaded[i].Epoch > l.Epochs[0].Epoch {
 		return nil, false

@@ -67,12 +67,14 @@ func TestLostEpochsAreRestoredOnlyFromTheSameHistory(t *testing.T) {
 		own, want []kafka.EpochStart
 		copies    []Segment
 	}{
-		"intact":          {epochs(0, 0, 2, 50), nil, []Segment{ours}},
-		"a shared epoch":  {epochs(2, 100), epochs(0, 0, 2, 50), []Segment{ours, diverged}},
-		"a shared record": {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{remote(3, 0, 150, 0, 0, 2, 50, 3, 100), diverged}},
-		"one history":     {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{ours}},
-		"two histories":   {epochs(3, 100), nil, []Segment{ours, diverged}},
-		"a later history": {epochs(1, 100), nil, []Segment{ours}},
+		"intact":                {epochs(0, 0, 2, 50), nil, []Segment{ours}},
+		"a shared epoch":        {epochs(2, 100), epochs(0, 0, 2, 50), []Segment{ours, diverged}},
+		"a shared record":       {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{remote(3, 0, 150, 0, 0, 2, 50, 3, 100), diverged}},
+		"one history":           {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{ours}},
+		"two histories":         {epochs(3, 100), nil, []Segment{ours, diverged}},
+		"after local retention": {epochs(3, 80), epochs(0, 0, 3, 80), []Segment{remote(3, 0, 79, 0, 0), remote(4, 80, 99, 3, 80)}},
+		"unknown local records": {epochs(2, 200), nil, []Segment{remote(3, 0, 99, 0, 0), remote(4, 100, 199, 0, 100)}},
+		"a later history":       {epochs(1, 100), nil, []Segment{ours}},
 	} {
 		l := leaderWith(t, c.copies...)
 		l.Log.Epochs, l.Log.Segments = c.own, local(100, 400)
@@ -80,5 +82,14 @@ func TestLostEpochsAreRestoredOnlyFromTheSameHistory(t *testing.T) {
 		if got, ok := l.Catalog.Aligned(l.Log, source, source.Epochs); found != (c.want != nil) || ok != found || !slices.Equal(got, c.want) {
 			t.Errorf("%s: got the source %+v and the epochs %v, want %v", name, source, got, c.want)
 		}
+	}
+}
+
+func TestLostEpochsAreNotRestoredIfAnotherHistoryWasDeleted(t *testing.T) {
+	l := leaderWith(t, remote(1, 50, 149, 1, 50))
+	l.Log.Epochs, l.Log.Segments = epochs(3, 100), local(100, 400)
+	l.Catalog.epochIndex(0).deletedEnd = 100
+	if source, found := l.Catalog.LostEpochsSource(l.Log); found {
+		t.Errorf("got the source %+v", source)
 	}
 }
