@@ -68,7 +68,7 @@ func TestTorture(t *testing.T) {
 	if !t.Failed() {
 		return
 	}
-	t.Logf("%s has the timeline and the logs. To repeat the run: make torture PLAN=%s", dir, filepath.Join(dir, planFile))
+	t.Logf("%s has the timeline and the logs. To repeat the run, add PLAN=%s to the same command.", dir, filepath.Join(dir, planFile))
 	if os.Getenv("KVORUM_TORTURE_SHRINK") != "" && len(found.Violations) > 0 {
 		t.Logf("the smallest run that fails in the same way is in %s", cmp.Or(j.shrink(t, found.Violations[0]), dir))
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -37,6 +38,8 @@ type Shares struct {
 	topic   *Topic
 	history *history.Shares
 	audited map[int32]model.Offset
+
+	lastMember atomic.Int64
 }
 
 // NewShares configures a share group that consumes a topic.
@@ -56,7 +59,7 @@ func NewShares(ctx context.Context, ts *Topics, t *Topic) *Shares {
 		}
 		return kerr.ErrorForCode(response.Resources[0].ErrorCode)
 	}))
-	return &Shares{ts, t, history.NewShares(deliveryLimit), map[int32]model.Offset{}}
+	return &Shares{topics: ts, topic: t, history: history.NewShares(deliveryLimit), audited: map[int32]model.Offset{}}
 }
 
 // Run implements Workload.
@@ -72,14 +75,15 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 	client := w.topic.Cluster.NewClient(kgo.ShareGroup(shareGroup), kgo.ConsumeTopics(w.topic.Name), kgo.FetchMaxWait(pollInterval),
 		kgo.ShareAckCallback(results.add))
 	defer client.Close()
-	name, partitions := "the member that started at "+timeline.Clock(time.Now()), w.topic.Model.Partitions()
+	name, partitions := fmt.Sprintf("member %d (started at %s)", w.lastMember.Add(1), timeline.Clock(time.Now())), w.topic.Model.Partitions()
 	for records := range Polls(ctx, client) {
 		var deliveries []history.Delivery
-		polled := time.Now()
 		results.take()
 		for _, r := range records {
 			partitions[r.Partition].Consumed(shareGroup, RecordOf(r))
-			d := history.Delivery{Member: name, At: history.Position{Partition: r.Partition, Offset: r.Offset}, Count: int(r.DeliveryCount()), Polled: polled}
+			// A record can wait in the client while a new leader delivers it to another member with the same count, so its arrival time is what matters.
+			arrived := r.AcquisitionDeadline().Add(-site.SessionTimeout)
+			d := history.Delivery{Member: name, At: history.Position{Partition: r.Partition, Offset: r.Offset}, Count: int(r.DeliveryCount()), Polled: arrived}
 			if d.Ack = plan.Pick(random, history.Accept, history.Accept, history.Accept, history.Reject); d.Count == 1 && random.IntN(8) == 0 {
 				d.Ack = history.Release
 			}
