@@ -125,7 +125,7 @@ var logLine = regexp.MustCompile(`^\s+\S+\.go:\d+: (.*)`)
 // withMessagesRepeated repeats the first line of the last messages from test files above the result line, if the output is long. The logs of a cluster
 // otherwise push the cause of a failure out of any excerpt.
 func withMessagesRepeated(output []string) []string {
-	const long, repeated = 100, 8
+	const long, repeated = 20, 8
 	if len(output) < long {
 		return output
 	}
