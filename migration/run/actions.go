@@ -133,7 +133,13 @@ func (t *term) acquire(ctx context.Context, floor kafka.LeaderEpoch, force bool)
 		t.sender = nil
 	}
 	t.fence, t.mirror, t.read = fence, nil, nil // data read before the claim may be stale
-	if t.sender, err = zkbroker.New(r.senderConfig(fence.ControllerEpoch.Value)); err != nil {
+	config := r.senderConfig(fence.ControllerEpoch.Value)
+	if im := r.latestImage(); im.ZkMigrationState() == image.ZkPreMigration {
+		for b := range im.Brokers() {
+			config.Inherited = append(config.Inherited, b.Epoch)
+		}
+	}
+	if t.sender, err = zkbroker.New(config); err != nil {
 		return err
 	}
 	r.updateStatus(t, func(s *Status) { s.ControllerEpoch, s.sender = fence.ControllerEpoch.Value, t.sender })

@@ -23,6 +23,9 @@ const (
 	// about to be fenced.
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
+	// handoverPause is the time that a broker gets to finish its last request to the deposed controller. No response reveals when it has done so. The
+	// broker reconnects after 50 ms, and that controller rejects the request without any I/O.
+	handoverPause = 250 * time.Millisecond
 	// maxResponse limits the size of one response. The response to a LeaderAndIsr request for 100,000 partitions is 1 MB.
 	maxResponse = 64 << 20
 	// maxLogged limits the number of rejected partitions that are logged per response.
@@ -39,6 +42,8 @@ type brokerLink struct {
 
 	conn  *link.Conn   // nil if not connected
 	acked *image.Image // last image that the broker acknowledged, or nil
+	// inherited is true while the broker may be sending requests to the controller in ZooKeeper mode.
+	inherited bool
 
 	mu     sync.Mutex
 	status Status
@@ -89,18 +94,37 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 // sendImage sends the requests that bring the broker up to date with im.
 func (t *brokerLink) sendImage(ctx context.Context, im *image.Image) error {
 	var requests []kmsg.Request
-	if t.acked == nil {
-		requests = control.Full(t.sender.config.Header, im, t.broker)
-	} else {
-		requests = control.Changed(t.sender.config.Header, image.Diff(t.acked, im), t.broker)
+	switch header := t.sender.config.Header; {
+	case t.inherited:
+		detach, attach := control.Handover(header, im, t.broker)
+		if err := t.sendAll(ctx, im, detach); err != nil {
+			return err
+		}
+		if !clock.Sleep(ctx, handoverPause) {
+			return ctx.Err()
+		}
+		// A retry must not detach the broker from this controller, because that would replace its network client again.
+		t.inherited, requests = false, attach
+	case t.acked == nil:
+		requests = control.Full(header, im, t.broker)
+	default:
+		requests = control.Changed(header, image.Diff(t.acked, im), t.broker)
 	}
+	if err := t.sendAll(ctx, im, requests...); err != nil {
+		return err
+	}
+	t.acked = im
+	t.updateStatus(func(s *Status) { s.AckedOffset = im.At().Offset })
+	return nil
+}
+
+// sendAll sends requests in order, and stops at the first error.
+func (t *brokerLink) sendAll(ctx context.Context, im *image.Image, requests ...kmsg.Request) error {
 	for _, r := range requests {
 		if err := t.send(ctx, im, r); err != nil {
 			return fmt.Errorf("send broker %d the metadata up to offset %d: %w", t.broker.ID, im.At().Offset, err)
 		}
 	}
-	t.acked = im
-	t.updateStatus(func(s *Status) { s.AckedOffset = im.At().Offset })
 	return nil
 }
 

@@ -26,6 +26,8 @@ var ErrDeposed = errors.New("the broker has seen a controller with a higher epoc
 // Config configures a Sender for one controller's claim of ZooKeeper. A new claim requires a new Sender.
 type Config struct {
 	control.Header
+	// Inherited has the registrations that a controller in ZooKeeper mode controlled until this claim. They receive a control.Handover.
+	Inherited []kafka.BrokerEpoch
 	// Timeout is how long a request may go without sending or receiving any data. Zero means DefaultTimeout.
 	Timeout time.Duration
 	// Dial connects to a broker's listener.
@@ -53,6 +55,8 @@ type Sender struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 	once   sync.Once // guards the call to Config.Deposed
+	// inherited has the registrations in Config.Inherited that have not had a link yet. Only run uses it.
+	inherited []kafka.BrokerEpoch
 
 	mu     sync.Mutex
 	latest kafka.Offset // offset of the latest published image
@@ -72,6 +76,7 @@ func New(c Config) (*Sender, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Sender{config: c, images: newMailbox(), cancel: cancel, done: make(chan struct{}), latest: -1, links: map[kafka.BrokerID]*brokerLink{}}
+	s.inherited = slices.Clone(c.Inherited)
 	go s.run(ctx)
 	return s, nil
 }
@@ -165,6 +170,9 @@ func (s *Sender) startLink(ctx context.Context, b *image.Broker) {
 	ctx, cancel := context.WithCancel(ctx)
 	l := &brokerLink{sender: s, broker: b, images: newMailbox(), cancel: cancel, done: make(chan struct{})}
 	l.status = Status{Broker: b.ID, Epoch: b.Epoch, AckedOffset: -1}
+	if i := slices.Index(s.inherited, b.Epoch); i >= 0 {
+		l.inherited, s.inherited = true, slices.Delete(s.inherited, i, i+1)
+	}
 	s.mu.Lock()
 	s.links[b.ID] = l
 	s.mu.Unlock()

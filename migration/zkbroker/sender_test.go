@@ -182,9 +182,10 @@ func (n *nodes) lead(id kafka.BrokerID) *image.Image {
 	return n.add(&record.PartitionChangeRecord{TopicID: topicID, Leader: id, LeaderRecoveryState: -1})
 }
 
-func start(t *testing.T, deposed func(error)) *Sender {
+func start(t *testing.T, deposed func(error), inherited ...kafka.BrokerEpoch) *Sender {
 	t.Helper()
-	s, err := New(Config{Dial: link.Plaintext, Header: control.Header{Controller: 3001, ControllerEpoch: 9, Listener: "INTERNAL"}, Deposed: deposed})
+	s, err := New(Config{Dial: link.Plaintext, Header: control.Header{Controller: 3001, ControllerEpoch: 9, Listener: "INTERNAL"}, Deposed: deposed,
+		Inherited: inherited})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -379,4 +380,29 @@ func TestCheckAccess(t *testing.T) {
 			<-s.seen
 		}
 	}
+}
+
+// TestInheritedBrokerIsDetachedOnce checks that a broker forgets the controller in ZooKeeper mode before it learns of this one, and that neither a retry nor a
+// restart makes it forget this one.
+func TestInheritedBrokerIsDetachedOnce(t *testing.T) {
+	b := listen(t)
+	b.script(hangUp, errcode.None, hangUp)
+	n := &nodes{t: t, im: image.Empty()}
+	n.register(1, 10, true, b)
+	s := start(t, nil, 10)
+	s.Publish(n.topic(1))
+	expectMetadata := func(controller int32, topics int) {
+		t.Helper()
+		if r := expect[*kmsg.UpdateMetadataRequest](t, b); r.ControllerID != controller || len(r.TopicStates) != topics || len(r.LiveBrokers) != 1 {
+			t.Fatalf("got %+v, want controller %d, %d topics and one broker", r, controller, topics)
+		}
+	}
+	expectMetadata(-1, 1)
+	expectMetadata(-1, 1)
+	expectMetadata(3001, 0)
+	expectMetadata(3001, 1)
+	expect[*kmsg.LeaderAndISRRequest](t, b)
+	waitForAcks(t, s, 1, n.im)
+	s.Publish(n.register(1, 11, true, b))
+	expectMetadata(3001, 1)
 }

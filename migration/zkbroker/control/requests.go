@@ -29,6 +29,9 @@ const (
 	epochDuringDelete  = -2
 )
 
+// noController is the controller ID with which an UpdateMetadata request makes a broker forget its controller.
+const noController = -1
+
 // Header holds the controller information used in every control request.
 type Header struct {
 	Controller kafka.NodeID
@@ -51,6 +54,21 @@ func Full(h Header, im *image.Image, to *image.Broker) []kmsg.Request {
 		}
 	}
 	return b.appendLeaderAndISR([]kmsg.Request{b.updateMetadata(full, b.topics)}, full)
+}
+
+// Handover is like Full, for a broker that may still be sending requests to a controller in ZooKeeper mode. The request detach has the complete metadata
+// but names no controller, so the broker starts to queue its requests. The requests in attach name this controller.
+//
+// A Kafka 3.9 broker replaces its network client when it learns of a KRaft controller, and never completes a request that is in flight at that moment
+// (NodeToControllerRequestThread.maybeResetNetworkClient). It sends one AlterPartition request at a time, so it then changes no ISR until it restarts. Such a
+// request is likely: the last broker is rejoining the ISRs, and the leaders keep retrying with the deposed controller for as long as their metadata names it.
+func Handover(h Header, im *image.Image, to *image.Broker) (detach kmsg.Request, attach []kmsg.Request) {
+	requests := Full(h, im, to)
+	metadata := requests[0].(*kmsg.UpdateMetadataRequest)
+	metadata.ControllerID = noController
+	b := batch{head: h, to: to, live: liveIn(im)}
+	requests[0] = b.updateMetadata(incremental, nil)
+	return metadata, requests
 }
 
 // Changed returns the requests that update a broker from image c.Old to c.New, or none if no change affects the broker. Deletions come first because
