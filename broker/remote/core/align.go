@@ -54,6 +54,10 @@ func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
 		return Segment{}, false
 	}
 	last, own := l.Epochs[0].Start-1, l.Epochs[0].Epoch
+	// Compaction or corruption can remove the first local records of the epoch, which then seems to start after the last remote record.
+	if copies := c.StartingPoints(own, l.LocalStart()-1); last >= l.LocalStart() && len(copies) > 0 {
+		return copies[0], true
+	}
 	if e, ok := c.Find(l, last); ok {
 		return e.Segment, true
 	}
@@ -77,7 +81,7 @@ func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
 
 // withLostEpochs is Aligned for the result of LostEpochsSource. It adds the missing epochs, and changes no epoch that the log knows.
 func (l Log) withLostEpochs(source Segment, uploaded []kafka.EpochStart) ([]kafka.EpochStart, bool) {
-	last := l.Epochs[0].Start - 1
+	last := min(l.Epochs[0].Start-1, source.Last)
 	i, j := epochAt(uploaded, last), epochAt(source.Epochs, last)
 	if i < 0 || j < 0 || uploaded[i].Epoch != source.Epochs[j].Epoch || uploaded[i].Epoch > l.Epochs[0].Epoch {
 		return nil, false
