@@ -134,8 +134,9 @@ func (t *term) acquire(ctx context.Context, floor kafka.LeaderEpoch, force bool)
 	}
 	t.fence, t.mirror, t.read = fence, nil, nil // data read before the claim may be stale
 	config := r.senderConfig(fence.ControllerEpoch.Value)
-	if im := r.latestImage(); im.ZkMigrationState() == image.ZkPreMigration {
-		for b := range im.Brokers() {
+	// No KRaft controller contacts the brokers before it has recorded the copy in /migration.
+	if t.inherits = !fence.Migration.Value.Copied(); t.inherits {
+		for b := range r.latestImage().Brokers() {
 			config.Inherited = append(config.Inherited, b.Epoch)
 		}
 	}
@@ -257,5 +258,10 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 	t.warnOnce(report.Problems)
 	t.written, done.Written = im, im.At().Offset
 	t.runner.updateStatus(t, func(s *Status) { s.Written, s.outdated = im.At().Offset, t.mirror.Outdated() })
+	if t.inherits {
+		// A broker rejects config changes and cannot hand over its leadership until it knows this controller, so dual write must not be reported earlier.
+		t.inherits = false
+		t.sender.PublishAndWait(ctx, im)
+	}
 	return nil
 }

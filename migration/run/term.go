@@ -37,6 +37,7 @@ type term struct {
 	written *image.Image     // image last written to ZooKeeper
 	frozen  bool             // the open transaction belongs to a rollback
 
+	inherits bool            // the brokers have not yet heard from any KRaft controller
 	claimErr string          // error of the last claim, which the status keeps showing while ZooKeeper is read for the next attempt
 	warned   map[string]bool // paths that warnOnce has logged
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/zkbroker/control"
@@ -92,6 +93,22 @@ func (s *Sender) Publish(im *image.Image) {
 	}
 	s.latest = im.At().Offset
 	s.images.put(im)
+}
+
+// PublishAndWait is like Publish, but waits until each broker has acknowledged the image or failed. A broker that hangs delays it by only a few seconds.
+func (s *Sender) PublishAndWait(ctx context.Context, im *image.Image) {
+	const pollInterval, maxWait = 10 * time.Millisecond, 5 * time.Second
+	s.Publish(im)
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	for b := range im.Brokers() {
+		responded := func(st Status) bool { return st.Broker == b.ID && (st.Lag == 0 || st.Err != nil) }
+		for control.Target(b) && !slices.ContainsFunc(s.Status(), responded) {
+			if !clock.Sleep(ctx, pollInterval) {
+				return
+			}
+		}
+	}
 }
 
 // Close stops the sender, cancels in-flight requests and waits for all goroutines to exit.

@@ -406,3 +406,13 @@ func TestInheritedBrokerIsDetachedOnce(t *testing.T) {
 	s.Publish(n.register(1, 11, true, b))
 	expectMetadata(3001, 1)
 }
+
+func TestPublishAndWaitReturnsAfterTheHandover(t *testing.T) {
+	n := &nodes{t: t, im: image.Empty()}
+	n.register(1, 10, true, listen(t))
+	s := start(t, nil, 10)
+	s.PublishAndWait(t.Context(), n.topic(1))
+	if got := s.Status(); len(got) != 1 || got[0].Requests != 3 || got[0].Lag != 0 {
+		t.Errorf("got the status %+v, want three acknowledged requests", got)
+	}
+}

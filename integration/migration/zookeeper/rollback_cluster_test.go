@@ -324,7 +324,8 @@ func (b *rollbackRun) dualWrite() {
 		send := sender(b.t, cluster.NewClient(b.t, kgo.SeedBrokers(n.Listener)).SeedBrokers()[0])
 		waitUntil(b.t, "the broker to know the new controller", func() bool {
 			req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-			return send(req).(*kmsg.MetadataResponse).Topics[0].ErrorCode == 0
+			resp := send(req).(*kmsg.MetadataResponse)
+			return resp.Topics[0].ErrorCode == 0 && resp.ControllerID >= 0
 		})
 	}
 	b.history.change(false)
