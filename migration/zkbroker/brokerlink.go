@@ -24,8 +24,8 @@ const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
 	// handoverPause is the time that a broker gets to finish its last request to the deposed controller. No response reveals when it has done so. The
-	// broker reconnects after 50 ms, and that controller rejects the request without any I/O.
-	handoverPause = 250 * time.Millisecond
+	// controller rejects the request without any I/O, but a broker on a saturated machine needs 400 ms to reconnect and get that response.
+	handoverPause = time.Second
 	// maxResponse limits the size of one response. The response to a LeaderAndIsr request for 100,000 partitions is 1 MB.
 	maxResponse = 64 << 20
 	// maxLogged limits the number of rejected partitions that are logged per response.
