@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/metadata/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/security/link"
 )
@@ -102,7 +103,7 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 	select {
 	case c.slots <- struct{}{}:
 	case <-ctx.Done():
-		return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), ctx.Err())
+		return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), ctx.Err())
 	}
 	defer func() { <-c.slots }()
 	started, pause := time.Now(), retryBackoff
@@ -110,7 +111,7 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 	for {
 		leader, err := c.leader(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), errors.Join(err, last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), errors.Join(err, last))
 		}
 		resp, err := c.attempt(ctx, leader, req, note)
 		if err == nil || errors.Is(err, link.ErrNoVersion) {
@@ -123,7 +124,7 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 			return nil, &noController{c.options.ClientID, c.silence()}
 		}
 		if !clock.Sleep(ctx, pause) {
-			return nil, fmt.Errorf("send %s to the active controller: %w", kmsg.NameForKey(req.Key()), errors.Join(ctx.Err(), last))
+			return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), errors.Join(ctx.Err(), last))
 		}
 		pause = min(2*pause, maxRetryBackoff)
 	}
@@ -171,7 +172,7 @@ func (c *Client) attempt(ctx context.Context, leader Leader, req kmsg.Request, n
 	}
 	c.release(conn)
 	if topError(resp) == errcode.NotController {
-		return nil, fmt.Errorf("send %s to controller %s: %w", kmsg.NameForKey(req.Key()), leader.Address, errNotController)
+		return nil, fmt.Errorf("send %s to controller %s: %w", protocol.Key(req.Key()), leader.Address, errNotController)
 	}
 	return resp, nil
 }
