@@ -66,7 +66,8 @@ var (
 	errRejected = fmt.Errorf("%w after a failure", errSkipped)
 )
 
-// The faults of one round can make all commands fail, but a kind of step that fails this often and for this long without a success is broken.
+// The faults of one round can make all commands fail, but a kind of step that fails this often and for this long without a success may be broken.
+// It must then succeed at the latest when the faults have ended.
 const rejectionLimit, rejectionPeriod = 10, 6 * time.Minute
 
 var kinds = slices.Concat(
@@ -98,8 +99,12 @@ func (sys *System) Perform(ctx context.Context, planned plan.Step, node *site.No
 		sys.T.Errorf("the plan has a step of the unknown kind %q", planned.Kind)
 		return false
 	}
-	err := kinds[i].run(step{sys, planned, node, planned.Rand()}, ctx)
-	if sys.alwaysRejected(planned.Kind, err) || err != nil && !errors.Is(err, errSkipped) {
+	s := step{sys, planned, node, planned.Rand()}
+	err := kinds[i].run(s, ctx)
+	for sys.alwaysRejected(planned.Kind, err) && clock.Sleep(ctx, 5*time.Second) {
+		err = kinds[i].run(s, ctx)
+	}
+	if err != nil && (!errors.Is(err, errSkipped) || ctx.Err() != nil && errors.Is(err, errRejected)) {
 		sys.Timeline.Fail(Failed, "%s: %v", planned.Kind, err)
 	}
 	return err == nil
