@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -22,6 +23,7 @@ import (
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 )
 
 var recoveries = []kind{
@@ -111,23 +113,45 @@ func releaseHolds(ctx context.Context, c *site.Cluster, force bool) error {
 }
 
 type recoveryPlan struct {
-	Missing   []string `json:"partitions_missing"`
-	Relocated []string `json:"partitions_relocated"`
-	Stray     []string `json:"partitions_stray"`
-	InDoubt   []string `json:"partitions_in_doubt"`
+	Missing   []string         `json:"partitions_missing"`
+	Relocated []string         `json:"partitions_relocated"`
+	Stray     []string         `json:"partitions_stray"`
+	InDoubt   []string         `json:"partitions_in_doubt"`
+	Brokers   []recoveryBroker `json:"brokers"`
+}
+
+type recoveryBroker struct {
+	ID     int32        `json:"id"`
+	Offset kafka.Offset `json:"offset"`
+	Fenced bool         `json:"fenced"`
+}
+
+// awaits reports whether the recovery needs a response that the broker has not given.
+func (p recoveryPlan) awaits(n *site.Node) bool {
+	return slices.Contains(p.Brokers, recoveryBroker{ID: n.ID, Offset: kafka.NoOffset})
 }
 
 func (s step) replaceQuorum(ctx context.Context, d disaster) error {
-	for _, n := range d.stopped {
-		n.DiskAccess.Lock()
-		defer n.DiskAccess.Unlock()
-	}
-	defer stopTogether(d.stopped, s.signal())()
+	defer takeOffline(d.stopped, s.signal())()
 	sources, to := s.strike(d), s.newDir("new")
+	var releases []func()
+	defer func() {
+		for _, release := range releases {
+			release()
+		}
+	}()
 	err := site.Retry(ctx, func() error {
 		var planned recoveryPlan
 		if err := s.Main.Query(ctx, "quorum recover plan %s -o json", sources).Decode(&planned); err != nil {
 			return err
+		}
+		// A broker that has restarted during the outage can be waiting for a controller, so it may never respond.
+		for _, n := range s.Main.Brokers() {
+			if planned.awaits(n) && !slices.Contains(d.stopped, n) {
+				releases = append(releases, takeOffline([]*site.Node{n}, syscall.SIGTERM))
+				d.stopped, sources = append(slices.Clip(d.stopped), n), sources+logDirArguments(n)
+				return fmt.Errorf("%v does not respond", n)
+			}
 		}
 		flags := ""
 		if s.note("%+v", planned); len(planned.Missing) > 0 {
@@ -145,6 +169,28 @@ func (s step) replaceQuorum(ctx context.Context, d disaster) error {
 	return err
 }
 
+// takeOffline stops the nodes, and keeps other steps away from their disks.
+func takeOffline(nodes []*site.Node, signal syscall.Signal) (release func()) {
+	for _, n := range nodes {
+		n.DiskAccess.Lock()
+	}
+	start := stopTogether(nodes, signal)
+	return func() {
+		start()
+		for _, n := range nodes {
+			n.DiskAccess.Unlock()
+		}
+	}
+}
+
+// logDirArguments returns the log directories of a node as the workstation names them.
+func logDirArguments(n *site.Node) (arguments string) {
+	for _, disk := range n.Disks {
+		arguments += " " + filepath.Join(filepath.Base(n.Dir), filepath.Base(disk.Dir))
+	}
+	return arguments
+}
+
 // strike destroys the files, and returns the arguments that tell the recovery what remains.
 func (s step) strike(d disaster) string {
 	s.note("%v lose their metadata, and %v their disks", d.withoutMetadata, d.withoutDisks)
@@ -153,15 +199,14 @@ func (s step) strike(d disaster) string {
 	}
 	sources := d.backup
 	for _, n := range d.stopped {
-		lost := slices.Contains(d.withoutDisks, n)
-		for _, disk := range n.Disks {
-			if lost {
-				s.Must(disk.Erase())
-			} else {
-				sources += " " + filepath.Join(filepath.Base(n.Dir), filepath.Base(disk.Dir))
-			}
+		if !slices.Contains(d.withoutDisks, n) {
+			sources += logDirArguments(n)
+			continue
 		}
-		if lost && n.Roles != site.Controller {
+		for _, disk := range n.Disks {
+			s.Must(disk.Erase())
+		}
+		if n.Roles != site.Controller {
 			sources += fmt.Sprint(" --lost ", n.ID)
 		}
 	}
