@@ -65,3 +65,12 @@ func (c *Cluster) NewClientAs(login sasl.Mechanism, options ...kgo.Opt) *kgo.Cli
 	c.Site.Must(err)
 	return client
 }
+
+// Responds reports whether a broker serves clients.
+func (n *Node) Responds(ctx context.Context) bool {
+	client := n.Cluster.NewClient(kgo.SeedBrokers(n.Host + ":9092"))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	return client.Ping(ctx) == nil
+}

@@ -23,7 +23,6 @@ import (
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
 	"kvorum/internal/clock"
-	"kvorum/internal/kafka"
 )
 
 var recoveries = []kind{
@@ -113,52 +112,31 @@ func releaseHolds(ctx context.Context, c *site.Cluster, force bool) error {
 }
 
 type recoveryPlan struct {
-	Missing   []string         `json:"partitions_missing"`
-	Relocated []string         `json:"partitions_relocated"`
-	Stray     []string         `json:"partitions_stray"`
-	InDoubt   []string         `json:"partitions_in_doubt"`
-	Brokers   []recoveryBroker `json:"brokers"`
-}
-
-type recoveryBroker struct {
-	ID     int32        `json:"id"`
-	Offset kafka.Offset `json:"offset"`
-	Fenced bool         `json:"fenced"`
-}
-
-// awaits reports whether the recovery needs a response that the broker has not given.
-func (p recoveryPlan) awaits(n *site.Node) bool {
-	return slices.Contains(p.Brokers, recoveryBroker{ID: n.ID, Offset: kafka.NoOffset})
+	Missing   []string `json:"partitions_missing"`
+	Relocated []string `json:"partitions_relocated"`
+	Stray     []string `json:"partitions_stray"`
+	InDoubt   []string `json:"partitions_in_doubt"`
 }
 
 func (s step) replaceQuorum(ctx context.Context, d disaster) error {
-	defer takeOffline(d.stopped, s.signal())()
-	sources, to := s.strike(d), s.newDir("new")
-	var releases []func()
+	releases := []func(){takeOffline(d.stopped, s.signal())}
 	defer func() {
 		for _, release := range releases {
 			release()
 		}
 	}()
-	err := site.Retry(ctx, func() error {
-		var planned recoveryPlan
-		if err := s.Main.Query(ctx, "quorum recover plan %s -o json", sources).Decode(&planned); err != nil {
-			return err
-		}
+	s.strike(d)
+	const patience = 20 * time.Second
+	to, began := s.newDir("new"), time.Now()
+	err := s.executeRecovery(ctx, d, to)
+	for ; err != nil && clock.Sleep(ctx, 2*time.Second); err = s.executeRecovery(ctx, d, to) {
 		// A broker that has restarted during the outage can be waiting for a controller, so it may never respond.
-		for _, n := range s.Main.Brokers() {
-			if planned.awaits(n) && !slices.Contains(d.stopped, n) {
-				releases = append(releases, takeOffline([]*site.Node{n}, syscall.SIGTERM))
-				d.stopped, sources = append(slices.Clip(d.stopped), n), sources+logDirArguments(n)
-				return fmt.Errorf("%v does not respond", n)
-			}
+		if time.Since(began) > patience {
+			silent := slices.DeleteFunc(s.Main.Brokers(), func(n *site.Node) bool { return slices.Contains(d.stopped, n) || n.Responds(ctx) })
+			releases = append(releases, takeOffline(silent, syscall.SIGTERM))
+			d.stopped = slices.Concat(d.stopped, silent)
 		}
-		flags := ""
-		if s.note("%+v", planned); len(planned.Missing) > 0 {
-			flags = "--accept-loss" // The audit reports the loss unless these topics were deleted.
-		}
-		return s.Main.Run(ctx, "quorum recover execute %s --to %s --yes %s", sources, to, flags).Err()
-	})
+	}
 	imports := ""
 	for _, n := range s.Main.Controllers() {
 		imports += fmt.Sprintf(" --import ../%s/%d", to, n.ID)
@@ -167,6 +145,18 @@ func (s step) replaceQuorum(ctx context.Context, d disaster) error {
 		err = cmp.Or(err, n.Run(ctx, "storage format -c server.properties%s", imports).Err())
 	}
 	return err
+}
+
+func (s step) executeRecovery(ctx context.Context, d disaster, to string) error {
+	sources, flags := s.remains(d), ""
+	var planned recoveryPlan
+	if err := s.Main.Query(ctx, "quorum recover plan %s -o json", sources).Decode(&planned); err != nil {
+		return err
+	}
+	if s.note("%+v", planned); len(planned.Missing) > 0 {
+		flags = "--accept-loss" // The audit reports the loss unless these topics were deleted.
+	}
+	return s.Main.Run(ctx, "quorum recover execute %s --to %s --yes %s", sources, to, flags).Err()
 }
 
 // takeOffline stops the nodes, and keeps other steps away from their disks.
@@ -183,30 +173,28 @@ func takeOffline(nodes []*site.Node, signal syscall.Signal) (release func()) {
 	}
 }
 
-// logDirArguments returns the log directories of a node as the workstation names them.
-func logDirArguments(n *site.Node) (arguments string) {
-	for _, disk := range n.Disks {
-		arguments += " " + filepath.Join(filepath.Base(n.Dir), filepath.Base(disk.Dir))
-	}
-	return arguments
-}
-
-// strike destroys the files, and returns the arguments that tell the recovery what remains.
-func (s step) strike(d disaster) string {
+// strike destroys the files.
+func (s step) strike(d disaster) {
 	s.note("%v lose their metadata, and %v their disks", d.withoutMetadata, d.withoutDisks)
 	for _, n := range d.withoutMetadata {
 		s.Must(os.RemoveAll(filepath.Join(n.Disks[0].Dir, site.MetadataDir)))
 	}
-	sources := d.backup
-	for _, n := range d.stopped {
-		if !slices.Contains(d.withoutDisks, n) {
-			sources += logDirArguments(n)
-			continue
-		}
+	for _, n := range d.withoutDisks {
 		for _, disk := range n.Disks {
 			s.Must(disk.Erase())
 		}
-		if n.Roles != site.Controller {
+	}
+}
+
+// remains returns the arguments that tell the recovery what has survived.
+func (s step) remains(d disaster) string {
+	sources := d.backup
+	for _, n := range d.stopped {
+		if !slices.Contains(d.withoutDisks, n) {
+			for _, disk := range n.Disks {
+				sources += " " + filepath.Join(filepath.Base(n.Dir), filepath.Base(disk.Dir))
+			}
+		} else if n.Roles != site.Controller {
 			sources += fmt.Sprint(" --lost ", n.ID)
 		}
 	}
