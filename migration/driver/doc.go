@@ -9,7 +9,8 @@
 //  3. /migration gets an offset when the first image is written to ZooKeeper.
 //
 // The states follow KRaftMigrationDriver in Apache Kafka 3.9, with two omissions. There is no UNINITIALIZED, because a driver is created when
-// it is first needed. There is no KRAFT_CONTROLLER_TO_BROKER_COMM, because requests are handed to zkbroker.Sender, which never blocks the driver.
+// it is first needed. There is no KRAFT_CONTROLLER_TO_BROKER_COMM, because zkbroker.Sender sends the requests in the background. Only the first
+// Mirror action of a migration waits for the brokers.
 //
 //kvorum:pure
 package driver

@@ -258,10 +258,15 @@ func (t *term) write(ctx context.Context, done *driver.Done) error {
 	t.warnOnce(report.Problems)
 	t.written, done.Written = im, im.At().Offset
 	t.runner.updateStatus(t, func(s *Status) { s.Written, s.outdated = im.At().Offset, t.mirror.Outdated() })
-	if t.inherits {
-		// A broker rejects config changes and cannot hand over its leadership until it knows this controller, so dual write must not be reported earlier.
-		t.inherits = false
-		t.sender.PublishAndWait(ctx, im)
-	}
 	return nil
+}
+
+// handOver makes this controller known to the inherited brokers, once. Until then, a broker rejects config changes and cannot give up its leadership, so dual
+// write is reported only afterward. A broker that is still fenced follows when it is unfenced. A rollback must not call handOver, because the brokers would
+// change controllers twice in quick succession.
+func (t *term) handOver(ctx context.Context) {
+	if t.inherits {
+		t.inherits = false
+		t.sender.PublishAndWait(ctx, t.written)
+	}
 }

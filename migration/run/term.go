@@ -135,7 +135,11 @@ func (t *term) do(ctx context.Context, a driver.Action, done *driver.Done) error
 	case driver.Release:
 		return t.rollBack(ctx, a.Force)
 	case driver.Mirror:
-		return t.withSession(ctx, func(ctx context.Context) error { return t.write(ctx, done) })
+		err := t.withSession(ctx, func(ctx context.Context) error { return t.write(ctx, done) })
+		if err == nil {
+			t.handOver(ctx)
+		}
+		return err
 	}
 	panic(fmt.Sprintf("run: unknown action %d", a.Kind))
 }

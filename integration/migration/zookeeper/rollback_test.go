@@ -304,3 +304,27 @@ func TestControllerDiesInARollback(t *testing.T) {
 		})
 	}
 }
+
+// TestRollbackAtTheEndOfTheCopyContactsNoBroker checks that the brokers are not handed over to a controller that is about to return them.
+func TestRollbackAtTheEndOfTheCopyContactsNoBroker(t *testing.T) {
+	t.Parallel()
+	z := startZooKeeper(t.Context(), t)
+	z.wipe(t, "/kafka")
+	loadRecorded(t, z, "before")
+	l := newLog(t)
+	l.fold(&record.UnfenceBrokerRecord{ID: 1, Epoch: l.image().Broker(1).Epoch})
+	r := l.runner(t, 3001, z.connect)
+	l.reject = func(batch []record.Message) error {
+		if _, ends := batch[len(batch)-1].Record.(*record.EndTransactionRecord); ends && l.copies == 0 {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_ = r.RollBack(ctx) // The call times out because this function delays the copy, but the request remains.
+		}
+		if contacted := r.Status().BrokerSync; len(contacted) > 0 {
+			t.Errorf("the controller contacted %+v", contacted)
+		}
+		return nil
+	}
+	l.elect(r)
+	waitStatus(t, r, "the rollback", func(s run.Status) bool { return s.State == driver.RolledBack })
+}
