@@ -55,8 +55,10 @@ func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
 	}
 	last, own := l.Epochs[0].Start-1, l.Epochs[0].Epoch
 	// Compaction or corruption can remove the first local records of the epoch, which then seems to start after the last remote record.
-	if copies := c.StartingPoints(own, l.LocalStart()-1); last >= l.LocalStart() && len(copies) > 0 {
-		return copies[0], true
+	for _, s := range c.StartingPoints(own, l.LocalStart()-1) {
+		if last >= l.LocalStart() && s.Epochs[epochAt(s.Epochs, min(last, s.Last))].Epoch == own {
+			return s, true
+		}
 	}
 	if e, ok := c.Find(l, last); ok {
 		return e.Segment, true
