@@ -126,17 +126,17 @@ func (s step) replaceQuorum(ctx context.Context, d disaster) error {
 		}
 	}()
 	s.strike(d)
-	const patience = 20 * time.Second
+	const responseTimeout = 20 * time.Second
 	to, began := s.newDir("new"), time.Now()
-	err := s.executeRecovery(ctx, d, to)
-	for ; err != nil && clock.Sleep(ctx, 2*time.Second); err = s.executeRecovery(ctx, d, to) {
+	err := site.Retry(ctx, func() error {
 		// A broker that has restarted during the outage can be waiting for a controller, so it may never respond.
-		if time.Since(began) > patience {
+		if time.Since(began) > responseTimeout {
 			silent := slices.DeleteFunc(s.Main.Brokers(), func(n *site.Node) bool { return slices.Contains(d.stopped, n) || n.Responds(ctx) })
 			releases = append(releases, takeOffline(silent, syscall.SIGTERM))
 			d.stopped = slices.Concat(d.stopped, silent)
 		}
-	}
+		return s.executeRecovery(ctx, d, to)
+	})
 	imports := ""
 	for _, n := range s.Main.Controllers() {
 		imports += fmt.Sprintf(" --import ../%s/%d", to, n.ID)

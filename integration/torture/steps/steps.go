@@ -102,7 +102,11 @@ func (sys *System) Perform(ctx context.Context, planned plan.Step, node *site.No
 	s := step{sys, planned, node, planned.Rand()}
 	err := kinds[i].run(s, ctx)
 	for sys.alwaysRejected(planned.Kind, err) && clock.Sleep(ctx, 5*time.Second) {
-		err = kinds[i].run(s, ctx)
+		// A skipped attempt does not show that the step works. The node is chosen again, because it may have been retired.
+		s.node = plan.Pick(s.rand, node.Cluster.Brokers()...)
+		if again := kinds[i].run(s, ctx); errors.Is(again, errRejected) || !errors.Is(again, errSkipped) {
+			err = again
+		}
 	}
 	if err != nil && (!errors.Is(err, errSkipped) || ctx.Err() != nil && errors.Is(err, errRejected)) {
 		sys.Timeline.Fail(Failed, "%s: %v", planned.Kind, err)
