@@ -91,7 +91,7 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 			deliveries = append(deliveries, d)
 			r.Ack(ackStatus[d.Ack])
 		}
-		if client.FlushAcks(ctx) != nil {
+		if flushAcks(ctx, client) != nil {
 			return
 		}
 		confirmed := results.take()
@@ -102,6 +102,13 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 			}
 		}
 	}
+}
+
+// flushAcks gives up when the locks have expired. franz-go before 1.22.4 can otherwise wait forever after a retriable error.
+func flushAcks(ctx context.Context, client *kgo.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*site.SessionTimeout)
+	defer cancel()
+	return client.FlushAcks(ctx)
 }
 
 // ackResults records for each partition whether the broker has confirmed all acknowledgments.
