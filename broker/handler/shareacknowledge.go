@@ -208,14 +208,17 @@ type sharedLeader struct {
 	node      kmsg.ShareFetchResponseNodeEndpoint // NodeID is -1 if the client cannot reach the leader
 }
 
+// sharedLeader returns the leader to report with a partition's error, and false if there is no error. Errors other than leadership errors report an unknown
+// leader. Apache Kafka leaves the fields at zero, but franz-go before 1.22.3 then moves the partition to broker 0 and stops consuming it.
 func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errcode.Code) (sharedLeader, bool) {
+	out := sharedLeader{id: int32(kafka.NoLeader), epoch: int32(kafka.NoEpoch)}
+	out.node.NodeID = -1
 	topic := c.cfg.Image().Topic(id)
 	if code != errcode.NotLeaderOrFollower && code != errcode.FencedLeaderEpoch || topic == nil || topic.Partition(n) == nil {
-		return sharedLeader{}, false
+		return out, code != errcode.None
 	}
 	p := c.withCurrentLeader(topic, n, topic.Partition(n))
-	out := sharedLeader{id: int32(p.Leader), epoch: int32(p.LeaderEpoch)}
-	out.node.NodeID = -1
+	out.id, out.epoch = int32(p.Leader), int32(p.LeaderEpoch)
 	if b, e, ok := c.alive(p.Leader); ok {
 		out.node = kmsg.ShareFetchResponseNodeEndpoint{NodeID: int32(b.ID), Host: e.Host, Port: int32(e.Port), Rack: b.Rack}
 	}

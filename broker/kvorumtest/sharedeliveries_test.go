@@ -2,9 +2,11 @@ package kvorumtest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -177,5 +179,43 @@ func TestDeadLetters(t *testing.T) {
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got dead letters %q, want %q", got, want)
+	}
+}
+
+// TestShareConsumerContinuesAfterARejectedAcknowledgment uses a forbidden renewal, which fails with the same error as an acknowledgment after a leader change.
+func TestShareConsumerContinuesAfterARejectedAcknowledgment(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs"}))
+	connect := func(options ...kgo.Opt) *kgo.Client {
+		client, err := kgo.NewClient(append(options, kgo.SeedBrokers(broker))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(client.Close)
+		return client
+	}
+	producer := connect(kgo.DefaultProduceTopic("jobs"))
+	configure(ctx, t, producer, "workers", map[string]string{"share.auto.offset.reset": "earliest", "share.renew.acknowledge.enable": "false"})
+	var rejected atomic.Bool
+	consumer := connect(kgo.ConsumeTopics("jobs"), kgo.ShareGroup("workers"), kgo.FetchMaxWait(100*time.Millisecond),
+		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+			for _, r := range results {
+				rejected.CompareAndSwap(false, errors.Is(r.Err, kerr.InvalidRecordState))
+			}
+		}))
+	for i := range 4 {
+		if err := producer.ProduceSync(ctx, kgo.StringRecord("job")).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+		fetches := consumer.PollFetches(ctx)
+		fetches.EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckRenew) })
+		if err := errors.Join(fetches.Err(), consumer.FlushAcks(ctx)); err != nil {
+			t.Fatalf("record %d: %v", i, err)
+		}
+	}
+	if !rejected.Load() {
+		t.Error("no acknowledgment was rejected")
 	}
 }

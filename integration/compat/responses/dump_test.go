@@ -40,6 +40,10 @@ func (d *dumper) dumpStruct(b *strings.Builder, v reflect.Value, indent string) 
 			fmt.Fprintf(b, "%s%s: %s\n", indent, name, with)
 			continue
 		}
+		// In share responses, Apache Kafka leaves an unknown leader at 0. docs/reference/differences.md explains why kvorum reports -1.
+		if name == "CurrentLeader" && strings.HasPrefix(v.Type().Name(), "Share") && f.FieldByName("LeaderEpoch").Int() == -1 {
+			f = reflect.Zero(f.Type())
+		}
 		d.dumpValue(b, name, f, indent)
 	}
 }
