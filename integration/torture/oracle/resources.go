@@ -116,13 +116,21 @@ func scrape(ctx context.Context, address string) (map[string]float64, error) {
 
 var internalSegment = regexp.MustCompile(`/(__[a-z_]+)-\d+/\d+\.log$`)
 
+var userSegmentFile = regexp.MustCompile(`/[^_/][^/]*/\d{20}\.[^/]+$`)
+
+// retainedByWorkload reports whether a file belongs to a recent segment of a workload's topic. The number of those follows the retention that the steps
+// set, so it can double late in a run. The topics are trimmed after each round, so a file that is never deleted counts once it is older.
+func retainedByWorkload(path string, fileAge time.Duration) bool {
+	return fileAge < 4*age.Week && userSegmentFile.MatchString(path)
+}
+
 // walkDisks counts the files, and the bytes of each internal topic. It sums them over a cluster, because replicas move.
 func (r *Resources) walkDisks() {
 	for _, c := range r.Site.Clusters() {
 		files, bytes := 0.0, map[string]float64{}
 		for _, n := range c.Nodes() {
 			n.WalkFiles(func(path string, info fs.FileInfo) {
-				if strings.Contains(path, site.CatalogTopic) {
+				if strings.Contains(path, site.CatalogTopic) || retainedByWorkload(path, time.Since(info.ModTime())) {
 					return
 				}
 				files++
