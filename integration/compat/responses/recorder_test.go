@@ -133,6 +133,25 @@ func (a *recorder) step(name string, versions []int16, build func() kmsg.Request
 	return last
 }
 
+// hideListener adds placeholders for a listener's host and port. It never matches the port alone, because its digits can occur in any other number.
+func (a *recorder) hideListener(address string) {
+	a.Helper()
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		a.Fatal(err)
+	}
+	a.hide = append(a.hide, fmt.Sprintf("Host: %q", host), "Host: <host>", "Port: "+port+"\n", "Port: <port>\n", address, host+":<port>")
+}
+
+func TestPortIsHiddenOnlyInAddresses(t *testing.T) {
+	a := &recorder{T: t}
+	a.hideListener("127.0.0.1:23372")
+	got := a.hidden("Port: 23372\nPLAINTEXT://127.0.0.1:23372 9223372036854775807 23372")
+	if want := "Port: <port>\nPLAINTEXT://127.0.0.1:<port> 9223372036854775807 23372"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // hidden replaces the values that are expected to differ between nodes with placeholders.
 func (a *recorder) hidden(text string) string {
 	text = genericDenial.ReplaceAllString(strings.NewReplacer(a.hide...).Replace(text), "null")

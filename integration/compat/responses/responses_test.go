@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -96,24 +95,13 @@ func (s scenario) record(ctx context.Context, t *testing.T, format func(map[stri
 			protocol = "SASL_SSL"
 		}
 		a.login = addSASLListener(t, node, protocol)
-		_, port, err := net.SplitHostPort(a.login)
-		if err != nil {
-			t.Fatal(err)
-		}
-		a.hide = append(a.hide, "Port: "+port+"\n", "Port: <port>\n", port, "<port>")
+		a.hideListener(a.login)
 	}
 	node.StartReady(ctx, t)
-	host, port, err := net.SplitHostPort(node.Bootstrap)
-	if err != nil {
-		t.Fatal(err)
-	}
 	a.address, a.controller = node.Bootstrap, node.ControllerListener
-	_, other, err := net.SplitHostPort(node.ControllerListener)
-	if err != nil {
-		t.Fatal(err)
-	}
-	a.hide = append(a.hide, fmt.Sprintf("Host: %q", host), `Host: <host>`, "Port: "+port+"\n", "Port: <port>\n", port, "<port>",
-		"Port: "+other+"\n", "Port: <port>\n", other, "<port>", node.ClusterID, "<cluster>")
+	a.hideListener(a.address)
+	a.hideListener(a.controller)
+	a.hide = append(a.hide, node.ClusterID, "<cluster>")
 	s.run(a)
 	if a.conn != nil {
 		a.conn.Close()
