@@ -40,27 +40,30 @@ func (c *call) redirects() *redirect.State {
 	if c.cfg.Redirects == nil {
 		return nil
 	}
-	if s := c.cfg.Redirects.State(); s != nil && !neverRedirected(c.Request) {
+	if s := c.cfg.Redirects.State(); s != nil && !exemptFromRedirects(s, c.Request) {
 		return s
 	}
 	return nil
 }
 
-// neverRedirected reports whether a request belongs to replication, or lets an operator inspect this broker's own state.
-func neverRedirected(r *listener.Request) bool {
-	command := r.ClientID != nil && *r.ClientID == commandClient
+// exemptFromRedirects reports whether a request belongs to replication, or lets an operator inspect this broker's own state. Commands delete and copy
+// records by the offsets that they receive, so their exemption ends once the broker knows that it has been replaced.
+func exemptFromRedirects(s *redirect.State, r *listener.Request) bool {
+	inspects := fromCommand(r) && !s.Behind()
 	switch req := r.Body.(type) {
 	case *kmsg.FetchRequest:
 		return follower(req) >= 0
 	case *kmsg.OffsetForLeaderEpochRequest:
 		return req.ReplicaID >= 0
 	case *kmsg.ListOffsetsRequest:
-		return req.ReplicaID >= 0 || command
+		return req.ReplicaID >= 0 || inspects
 	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.OffsetFetchRequest:
-		return command
+		return inspects
 	}
 	return false
 }
+
+func fromCommand(r *listener.Request) bool { return r.ClientID != nil && *r.ClientID == commandClient }
 
 func (c *call) route(topic string, id kafka.PartitionID) (redirectcore.Verdict, replica.CurrentLeader) {
 	s := c.redirects()
@@ -113,8 +116,8 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 		return resp, err
 	}
 	// Most clients prefer an open connection for their next lookup, so the broker closes it. The response still lists this broker, which lets the
-	// client return if no other broker is left.
-	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Behind()) {
+	// client return if no other broker is left. A command keeps its connection, on which it may go on to diagnose this broker.
+	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Behind()) && !fromCommand(c.Request) {
 		if software, _ := c.Software(); key == kmsg.Metadata && c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
 			resp = listener.Response{} // franz-go tries the next broker immediately only if it gets no response
 		}
@@ -230,7 +233,7 @@ func (h *Handlers) Disposition(s *redirect.State, r *listener.Request) listener.
 	default:
 		cancel = coordinatorRedirected(s, h.cfg.Image(), req) || r.Received.Before(s.Since) && namesRedirected(s, h.cfg.Image(), req)
 	}
-	if cancel && !neverRedirected(r) {
+	if cancel && !exemptFromRedirects(s, r) {
 		return listener.Cancel
 	}
 	return listener.Keep

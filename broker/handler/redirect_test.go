@@ -60,13 +60,29 @@ func TestRedirectedPartitions(t *testing.T) {
 		if want.produce == notLeader && (produced.CurrentLeader.LeaderID != want.leader || fetched.CurrentLeader.LeaderID != want.leader) {
 			t.Errorf("%s: got the hints %+v and %+v", name, produced.CurrentLeader, fetched.CurrentLeader)
 		}
-		for client, leader := range map[string]int32{"client": want.leader, commandClient: 1} {
-			res := sendAs[*kmsg.MetadataResponse](w, "CLIENTS", client, 12, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}})
-			if got := res.Topics[0].Partitions[0].Leader; got != leader || len(res.Brokers) != 3 {
-				t.Errorf("%s: %s got leader %d and %d brokers, want leader %d and all brokers", name, client, got, len(res.Brokers), leader)
-			}
+		res := sendAs[*kmsg.MetadataResponse](w, "CLIENTS", "client", 12, &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &name}}})
+		if got := res.Topics[0].Partitions[0].Leader; got != want.leader || len(res.Brokers) != 3 {
+			t.Errorf("%s: got leader %d and %d brokers, want leader %d and all brokers", name, got, len(res.Brokers), want.leader)
 		}
 	}
+}
+
+func TestCommandsAreRedirectedOnlyByAReplacedBroker(t *testing.T) {
+	w, state := newIsolatedFixture(t)
+	check := func(wantLeader int32, wantCode errcode.Code) {
+		t.Helper()
+		lookup := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("moved")}}}
+		leader := sendAs[*kmsg.MetadataResponse](w, "CLIENTS", commandClient, 12, lookup).Topics[0].Partitions[0].Leader
+		listed := sendAs[*kmsg.ListOffsetsResponse](w, "CLIENTS", commandClient, 7, listOf("moved", -1)).Topics[0].Partitions[0]
+		if leader != wantLeader || code(listed.ErrorCode) != wantCode {
+			t.Errorf("got leader %d and %v, want leader %d and %v", leader, code(listed.ErrorCode), wantLeader, wantCode)
+		}
+	}
+	check(3, errcode.NotLeaderOrFollower)
+	// Without a report from another broker, this broker may be the only one left.
+	tracker := redirectcore.Tracker{Self: self}
+	state.View = tracker.Observe(redirectcore.Observation{Image: w.image.Load(), LeaseExpired: true, Unreachable: []kafka.BrokerID{other}}).View
+	check(1, errcode.None)
 }
 
 func TestRedirectedCoordinators(t *testing.T) {

@@ -5,6 +5,7 @@ package failover
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,9 @@ func TestFailedBrokerRedirectsClients(t *testing.T) {
 			if cause := map[string]string{"isolate": "cannot reach broker", "stall": "is stalled"}[f.name]; !strings.Contains(health, cause) {
 				t.Errorf("the health check through the failed broker does not report %q:\n%s", cause, health)
 			}
+			if f.name == "stall" { // Commands avoid an isolated broker, because it is fenced.
+				b.requireCurrentEndOffset(victim)
+			}
 		})
 	}
 }
@@ -76,6 +80,23 @@ func (b *testbed) requireEarlyFailure(m *machine) {
 	resp, err = broker.Request(ctx, req)
 	if err != nil || errorCode(resp) != kerr.NotLeaderForPartition.Code {
 		b.t.Fatalf("got response %+v and error %v, want NOT_LEADER_OR_FOLLOWER", resp, err)
+	}
+}
+
+// requireCurrentEndOffset checks that a command sees a record that was written after its bootstrap broker had lost the partition.
+func (b *testbed) requireCurrentEndOffset(replaced *machine) {
+	at, end := b.preferredBy(replaced, scratchTopic), int64(0)
+	client := b.NewClient(kgo.SeedBrokers(without(b.brokers, replaced)[0].client), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DisableIdempotentWrite())
+	b.await("the new leader accepts a record", func(ctx context.Context, _ *kgo.Client) error {
+		r, err := client.ProduceSync(ctx, &kgo.Record{Topic: at.topic, Partition: at.index}).First()
+		end = r.Offset + 1
+		return err
+	})
+	for range 8 { // The command looks up the leader on a random broker.
+		out, err := b.command(fmt.Sprintf("topic trim %s --partitions %d --offset %d --dry-run -o json", at.topic, at.index, end), replaced)
+		if err != nil || !strings.Contains(out, fmt.Sprintf(`"new_start": %d,`, end)) {
+			b.t.Fatalf("the trim does not reach offset %d: %v\n%s", end, err, out)
+		}
 	}
 }
 
