@@ -55,10 +55,8 @@ func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
 	}
 	last, own := l.Epochs[0].Start-1, l.Epochs[0].Epoch
 	// Compaction or corruption can remove the first local records of the epoch, which then seems to start after the last remote record.
-	for _, s := range c.StartingPoints(own, l.LocalStart()-1) {
-		if last >= l.LocalStart() && s.Epochs[epochAt(s.Epochs, min(last, s.Last))].Epoch == own {
-			return s, true
-		}
+	if copies := c.StartingPoints(own, l.LocalStart()-1); last >= l.LocalStart() && len(copies) > 0 {
+		return copies[0], true
 	}
 	if e, ok := c.Find(l, last); ok {
 		return e.Segment, true
@@ -84,6 +82,10 @@ func (c *Catalog) LostEpochsSource(l Log) (Segment, bool) {
 // withLostEpochs is Aligned for the result of LostEpochsSource. It adds the missing epochs, and changes no epoch that the log knows.
 func (l Log) withLostEpochs(source Segment, uploaded []kafka.EpochStart) ([]kafka.EpochStart, bool) {
 	last := min(l.Epochs[0].Start-1, source.Last)
+	// A remote record of the log's first epoch proves the shared history, even if the source diverges after it.
+	if k := epochAt(source.Epochs, l.LocalStart()-1); k >= 0 && source.Epochs[k].Epoch == l.Epochs[0].Epoch {
+		last = min(last, l.LocalStart()-1)
+	}
 	i, j := epochAt(uploaded, last), epochAt(source.Epochs, last)
 	if i < 0 || j < 0 || uploaded[i].Epoch != source.Epochs[j].Epoch || uploaded[i].Epoch > l.Epochs[0].Epoch {
 		return nil, false

@@ -73,6 +73,7 @@ func TestLostEpochsAreRestoredOnlyFromTheSameHistory(t *testing.T) {
 		"a gap in the epoch": {epochs(2, 110), epochs(0, 0, 2, 50), []Segment{ours, diverged}},
 		"a branch in the gap": {epochs(2, 110), epochs(0, 0, 2, 50),
 			[]Segment{remote(3, 0, 120, 0, 0, 2, 50, 3, 105), remote(4, 0, 150, 0, 0, 2, 50), remote(5, 0, 160, 0, 0, 2, 50, 3, 105)}},
+		"only a branch":         {epochs(2, 110), epochs(0, 0, 2, 50), []Segment{remote(3, 0, 120, 0, 0, 2, 50, 3, 105)}},
 		"one history":           {epochs(3, 100), epochs(0, 0, 2, 50, 3, 100), []Segment{ours}},
 		"two histories":         {epochs(3, 100), nil, []Segment{ours, diverged}},
 		"after local retention": {epochs(3, 80), epochs(0, 0, 3, 80), []Segment{remote(3, 0, 79, 0, 0), remote(4, 80, 99, 3, 80)}},
