@@ -35,13 +35,14 @@ type RecoveryBroker struct {
 
 // checkBrokers collects the brokers' metadata offsets and logs, and evaluates the selected copy against them.
 func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) error {
+	// The queries end with the slowest broker, so a time after them would understate the period whose changes may be lost.
+	queried := time.Now()
 	p.image, p.Brokers, p.Unverified = p.selected, queryBrokerOffsets(ctx, a, p.knownBrokers(), r.Lost), nil
-	now := time.Now()
 	for i := range p.Brokers {
 		b := &p.Brokers[i]
 		if b.answer != nil {
 			p.highestEpoch = max(p.highestEpoch, b.answer.Heard)
-			p.LastAnswerMs = max(p.LastAnswerMs, now.UnixMilli()-b.answer.SilentMs)
+			p.LastAnswerMs = max(p.LastAnswerMs, queried.UnixMilli()-b.answer.SilentMs)
 		}
 		if b.Offset == kafka.NoOffset {
 			p.readStopped(b, slices.Contains(r.Lost, b.ID))

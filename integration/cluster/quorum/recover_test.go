@@ -348,6 +348,25 @@ func (l *recoveryTest) brokerDies(to string, copies []string) []string {
 	return copies
 }
 
+// TestHungBrokerDoesNotShortenTheUnknownPeriod checks the time after which the plan says that changes may be lost.
+func TestHungBrokerDoesNotShortenTheUnknownPeriod(t *testing.T) {
+	t.Parallel()
+	s := startQuorum(t.Context(), t, 1, "4.3-IV0")
+	brokers := s.Quorum.StartKvorumBrokers(t.Context(), t, 2, nil)
+	s.healthy()
+	cluster.Kill(s.Quorum.Controllers...)
+	brokers[1].Pause()
+	defer brokers[1].Kill()
+	lost := time.Now().Add(time.Second) // The broker may still be reading the last response.
+	out, _ := s.run("quorum", "recover", "plan", "-o", "json", "--brokers", brokers[0].Client, "--timeout", "5s")
+	var p struct {
+		LastAnswerMs int64 `json:"last_answer_ms"`
+	}
+	if err := json.NewDecoder(strings.NewReader(out)).Decode(&p); err != nil || p.LastAnswerMs == 0 || p.LastAnswerMs > lost.UnixMilli() {
+		t.Errorf("want a last response before %d: %v\n%s", lost.UnixMilli(), err, out)
+	}
+}
+
 // TestCombinedNodesLost loses two of three combined nodes. The survivor keeps its partitions, and the other nodes replicate them from it.
 func TestCombinedNodesLost(t *testing.T) {
 	t.Parallel()
