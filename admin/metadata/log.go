@@ -104,7 +104,7 @@ func (m *Log) openDir(dir string, pending bool) error {
 	m.segments = nil
 	m.stopped, err = raft.OpenStopped(dir, pending)
 	if errors.Is(err, metadatalog.ErrLocked) {
-		return fmt.Errorf("%w: a controller is running on this directory: stop it, or read one of its .checkpoint files, which can be read at any time", err)
+		return fmt.Errorf("%w: a node is running on this directory: stop it, or read one of its .checkpoint files, which can be read at any time", err)
 	}
 	if err != nil {
 		return err

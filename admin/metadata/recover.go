@@ -237,8 +237,8 @@ func (p *RecoveryPlan) evaluate(r *Recovery) {
 				"combined node first), or fetch the copy of a running kvorum broker", ahead, last+1)
 	case len(missing) > 0:
 		p.refusal = advice.Errorf(advice.NameLost,
-			"brokers %v are not responding and may be ahead of the latest copy: start them, specify their log directories, or declare "+
-				"them lost if their disks are lost", missing)
+			"brokers %v are not responding and may be ahead of the latest copy: start them, specify their log directories (stop a broker "+
+				"that waits for a controller first), or declare them lost if their disks are lost", missing)
 	default:
 		return
 	}

@@ -209,7 +209,7 @@ func TestDev(t *testing.T) {
 		t.Errorf("quorum status against a broker: %+v", r)
 	}
 	data := filepath.Join(dir, "node-1")
-	if r := kvorum(t, "metadata", "dump", data); r.code != exit.Failure || !strings.Contains(r.stderr, "a controller is running on this directory") {
+	if r := kvorum(t, "metadata", "dump", data); r.code != exit.Failure || !strings.Contains(r.stderr, "a node is running on this directory") {
 		t.Errorf("dump of a running controller: %+v", r)
 	}
 	if r := kvorumReads(t, "one\ntwo\n", "topic", "produce", "verified", "--allow-auto-topic-creation", "-b", client); r.code != exit.OK {
