@@ -101,6 +101,9 @@ func (c *call) withCurrentLeader(t *image.Topic, id kafka.PartitionID, p *image.
 	}
 	current := *p
 	current.Leader, current.LeaderEpoch = leader.ID, leader.Epoch
+	if leader.ID != kafka.NoLeader { // A tool that counted this replica could approve the shutdown of another one.
+		current.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(id kafka.BrokerID) bool { return id == c.cfg.Self })
+	}
 	c.leaderWithheld = c.leaderWithheld || leader.ID == kafka.NoLeader
 	return &current
 }
@@ -116,7 +119,7 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 		return resp, err
 	}
 	// Most clients prefer an open connection for their next lookup, so the broker closes it. The response still lists this broker, which lets the
-	// client return if no other broker is left. A command keeps its connection, on which it may go on to diagnose this broker.
+	// client return if no other broker is left. A command keeps its connection, which it needs to diagnose this broker.
 	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Behind()) && !fromCommand(c.Request) {
 		if software, _ := c.Software(); key == kmsg.Metadata && c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
 			resp = listener.Response{} // franz-go tries the next broker immediately only if it gets no response

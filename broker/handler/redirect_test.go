@@ -64,6 +64,9 @@ func TestRedirectedPartitions(t *testing.T) {
 		if got := res.Topics[0].Partitions[0].Leader; got != want.leader || len(res.Brokers) != 3 {
 			t.Errorf("%s: got leader %d and %d brokers, want leader %d and all brokers", name, got, len(res.Brokers), want.leader)
 		}
+		if isr := res.Topics[0].Partitions[0].ISR; slices.Contains(isr, int32(self)) == (name == "moved") {
+			t.Errorf("%s: got the ISR %v", name, isr)
+		}
 	}
 }
 
