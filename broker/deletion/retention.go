@@ -63,3 +63,11 @@ func (p Policy) ExceededBy(laterBytes int64) bool { return p.Bytes >= 0 && later
 
 // TooOld reports whether the time limit expires a record.
 func (p Policy) TooOld(writtenMs, nowMs int64) bool { return p.Ms >= 0 && nowMs-writtenMs > p.Ms }
+
+// toleratedLeadMs is the default of message.timestamp.after.max.ms, so a producer that the defaults accept causes no warning.
+const toleratedLeadMs = 3_600_000
+
+// BlockedBy reports whether the time of the oldest segment is so far in the future that an operator should know about the delay of the time limit.
+func (p Policy) BlockedBy(writtenMs, nowMs int64) bool {
+	return p.Ms >= 0 && writtenMs > nowMs+toleratedLeadMs
+}

@@ -54,3 +54,22 @@ func TestUndeletableSegmentsDoNotBlockLaterOnes(t *testing.T) {
 		})
 	}
 }
+
+func TestFutureTimestampInTheOldestRemoteSegmentIsReported(t *testing.T) {
+	t.Parallel()
+	withService(t, func(f *fixture) {
+		l, now := f.replica.log, time.Now()
+		_, err := l.AppendFollower(batch.AppendData(nil, 0, 0, now.Add(24*time.Hour).UnixMilli(), [][]byte{{1}}), now.UnixMilli())
+		f.must(err)
+		f.produce(2, 1)
+		f.expect(time.Minute, 2)
+		f.expectProblem("")
+		l.SetConfig(topicConfig("retention.ms", "1000"))
+		f.expect(time.Minute, 2)
+		f.expectProblem(problem.FutureTimestamps)
+		_, err = l.DeleteRecordsTo(2)
+		f.must(err)
+		f.expect(time.Minute, 0)
+		f.expectProblem("")
+	})
+}

@@ -36,6 +36,9 @@ func (s *Service) Problems() []problem.Problem {
 		case time.Since(p.missingSince) >= followerGrace:
 			all = append(all, s.incompleteFollowerProblem(p))
 		}
+		if p.retentionBlocked {
+			all = append(all, problem.RetentionBlocked(p.Partition.TopicPartition.String()))
+		}
 		if bucketErr == nil { // Otherwise the bucket explains the failures.
 			all = append(all, s.taskProblems(p, filling)...)
 		}

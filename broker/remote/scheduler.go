@@ -205,6 +205,9 @@ func (s *scheduler) evaluate(t *tracked) {
 		_, aligns = d.alignmentSource(t)
 		copied, status.Usage = c.LastCopied(layout), c.Usage(layout)
 		status.missingFrom, missing = c.FirstMissing(layout)
+		if oldest, ok := c.Find(layout, layout.Start); ok && r.leads && config.Tiered {
+			status.retentionBlocked = config.Retention().BlockedBy(oldest.Segment.MaxTimestampMs, d.nowMs)
+		}
 	})
 	if !missing {
 		t.missingSince = time.Time{}

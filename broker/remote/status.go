@@ -33,6 +33,8 @@ type PartitionStatus struct {
 	copying *inFlight
 	// tiered is false for a partition that only has segments left to delete.
 	tiered bool
+	// retentionBlocked is true if the oldest remote segment has a future timestamp.
+	retentionBlocked bool
 	// missingSince is the time since which the offset missingFrom has been in neither tier, or zero if no offset is missing.
 	missingSince time.Time
 	missingFrom  kafka.Offset

@@ -127,6 +127,30 @@ func (s segmentAges) WrittenMs(i int) (int64, error) {
 	return min(own, later), err
 }
 
+// RetentionBlocked reports whether a future timestamp in the oldest local segment stops the time limit. A leader with a fast clock writes such timestamps
+// into transaction markers, where they outlast the correction of the clock.
+func (l *Log) RetentionBlocked(nowMs int64) (bool, error) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	all, c := *l.segments.Load(), l.Config()
+	all, policy := all[l.countProven(all):], c.Retention()
+	local := c.Tiered && !c.CopyDisabled && !c.Held
+	if local {
+		all, policy.Ms = all[max(floor(all, l.LogStart()), 0):], c.LocalRetentionMs
+	}
+	if l.check() != nil || policy.Ms < 0 || sizeOf(all) == 0 {
+		return false, nil
+	}
+	writtenMs, err := segmentAges{l, all}.WrittenMs(0)
+	if err != nil {
+		return false, l.searchFailed(err)
+	}
+	if local { // See localAge.
+		writtenMs = min(writtenMs, all[0].modified)
+	}
+	return policy.BlockedBy(writtenMs, nowMs), nil
+}
+
 // Expire deletes the selected records that have also expired at the time of the permit (UnifiedLog.deleteOldSegments). It does nothing if the log's config
 // has changed since the selection. The log start offset advances first, so that no reader is directed to a segment that is being removed.
 func (l *Log) Expire(x Expiry, permit deletion.Permit) ([]string, error) {

@@ -32,6 +32,8 @@ type permits struct {
 	clockLead time.Duration
 	// unconfirmed has the logs from which records were deleted without a confirmation. An entry is removed once its policy has been confirmed.
 	unconfirmed map[*storage.Log]deletion.Policy
+	// blocked has a problem for each log whose last retention check stopped at a future timestamp.
+	blocked []problem.Problem
 }
 
 // permitFunc returns the permit for a log directory, or false if nothing may be deleted there.
@@ -99,7 +101,7 @@ func (d *Dirs) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion
 	d.permits.unconfirmed[l] = policy
 }
 
-// RetentionProblems reports that deletions wait for a confirmation or for another clock, and the deletions that were made without one.
+// RetentionProblems reports that deletions wait for a confirmation, another clock or a future timestamp, and the deletions that were not confirmed.
 func (d *Dirs) RetentionProblems() (all []problem.Problem) {
 	p := &d.permits
 	p.mu.Lock()
@@ -134,7 +136,7 @@ func (d *Dirs) RetentionProblems() (all []problem.Problem) {
 			Remedy:  "free disk space, so that the broker can fetch the records again; restarting the broker clears this warning",
 		})
 	}
-	return all
+	return append(all, p.blocked...)
 }
 
 // isCurrent reports whether l is the current log of its partition.

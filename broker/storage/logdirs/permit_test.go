@@ -132,6 +132,33 @@ func TestFastClockDeletesNothingAndIsReported(t *testing.T) {
 	})
 }
 
+func TestFutureTimestampIsReportedWhileItBlocksRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newOutage(t)
+		x.up.Store(true)
+		write := func(lead time.Duration) {
+			l, nowMs := x.expired, time.Now().UnixMilli()
+			marker := batch.AppendEndTxn(nil, l.LogEnd(), l.LatestEpoch(), nowMs+lead.Milliseconds(), batch.EndTxn{ProducerID: 1})
+			if _, err := l.AppendFollower(marker, nowMs); err != nil {
+				t.Fatal(err)
+			}
+			if err := l.Roll(nowMs); err != nil {
+				t.Fatal(err)
+			}
+			l.SetHighWatermark(l.LogEnd())
+		}
+		write(time.Hour)
+		write(24 * time.Hour)
+		write(0)
+		x.after(t, 30*time.Minute, 3, 3, 1)
+		x.after(t, time.Hour, 4, 4, 1, problem.FutureTimestamps)
+		if _, err := x.DeleteRecords(x.expired.Partition(), 5); err != nil {
+			t.Fatal(err)
+		}
+		x.after(t, x.o.Times.Retention, 6, 6, 1)
+	})
+}
+
 func TestRepairStartsDespiteALongTopicName(t *testing.T) {
 	d, p := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a")), part(strings.Repeat("t", 249), 0)
 	appendN(t, mustCreate(t, d, p), 1, 1, 10, 0)

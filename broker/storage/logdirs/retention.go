@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
+	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 )
 
@@ -83,6 +84,22 @@ func (d *Dirs) applyRetention(ctx context.Context) {
 		}
 	}
 	d.shortenAll(ctx, unconfirmed)
+	d.findBlocked(ctx)
+}
+
+// findBlocked records the logs whose retention has stopped at a future timestamp.
+func (d *Dirs) findBlocked(ctx context.Context) {
+	var found []problem.Problem
+	for _, e := range d.list(nil) {
+		if l := e.log.Load(); l != nil && d.governed(l) && ctx.Err() == nil {
+			if blocked, _ := l.RetentionBlocked(d.wallMs()); blocked { // logFailed handles an error.
+				found = append(found, problem.RetentionBlocked(e.partition.String()))
+			}
+		}
+	}
+	d.permits.mu.Lock()
+	defer d.permits.mu.Unlock()
+	d.permits.blocked = found
 }
 
 // deleteOld removes the segments of a log that need no permit.
