@@ -113,6 +113,7 @@ func (c *call) describePartitions(topic *image.Topic, start, limit int) (t kmsg.
 		if p == nil {
 			panic("handler: the partitions of topic " + topic.Name + " are not numbered from 0")
 		}
+		p = c.withCurrentLeader(topic, kafka.PartitionID(i), p)
 		out := kmsg.NewDescribeTopicPartitionsResponseTopicPartition()
 		out.Partition, out.LeaderID, out.LeaderEpoch = int32(i), int32(p.Leader), int32(p.LeaderEpoch)
 		if _, ok := c.endpoint(p.Leader); !ok {

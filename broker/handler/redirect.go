@@ -57,7 +57,7 @@ func exemptFromRedirects(s *redirect.State, r *listener.Request) bool {
 		return req.ReplicaID >= 0
 	case *kmsg.ListOffsetsRequest:
 		return req.ReplicaID >= 0 || inspects
-	case *kmsg.MetadataRequest, *kmsg.FindCoordinatorRequest, *kmsg.OffsetFetchRequest:
+	case *kmsg.MetadataRequest, *kmsg.DescribeTopicPartitionsRequest, *kmsg.FindCoordinatorRequest, *kmsg.OffsetFetchRequest:
 		return inspects
 	}
 	return false
@@ -93,17 +93,18 @@ func hintFor(leader replica.CurrentLeader) replica.CurrentLeader {
 	return leader
 }
 
-// withCurrentLeader returns a partition with the leader that clients must be given.
+// withCurrentLeader returns a partition with the leader and the ISR that clients must be given.
 func (c *call) withCurrentLeader(t *image.Topic, id kafka.PartitionID, p *image.Partition) *image.Partition {
-	verdict, leader := c.route(t.Name, id)
+	s := c.redirects()
+	if s == nil {
+		return p
+	}
+	verdict, leader := s.Route(t, id)
 	if c.leaderInDoubt = c.leaderInDoubt || verdict != redirectcore.Serve && leader.ID != p.Leader; verdict != redirectcore.Redirect {
 		return p
 	}
 	current := *p
-	current.Leader, current.LeaderEpoch = leader.ID, leader.Epoch
-	if leader.ID != kafka.NoLeader { // A tool that counted this replica could approve the shutdown of another one.
-		current.ISR = slices.DeleteFunc(slices.Clone(p.ISR), func(id kafka.BrokerID) bool { return id == c.cfg.Self })
-	}
+	current.Leader, current.LeaderEpoch, current.ISR = leader.ID, leader.Epoch, s.ISR(t, id)
 	c.leaderWithheld = c.leaderWithheld || leader.ID == kafka.NoLeader
 	return &current
 }
@@ -120,7 +121,9 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 	}
 	// Most clients prefer an open connection for their next lookup, so the broker closes it. The response still lists this broker, which lets the
 	// client return if no other broker is left. A command keeps its connection, which it needs to diagnose this broker.
-	if key := kmsg.Key(c.Key); (key == kmsg.Metadata || key == kmsg.FindCoordinator) && (c.leaderInDoubt || s.Behind()) && !fromCommand(c.Request) {
+	key := kmsg.Key(c.Key)
+	lookup := key == kmsg.Metadata || key == kmsg.DescribeTopicPartitions || key == kmsg.FindCoordinator
+	if lookup && (c.leaderInDoubt || s.Behind()) && !fromCommand(c.Request) {
 		if software, _ := c.Software(); key == kmsg.Metadata && c.leaderWithheld && software == franzSoftware && time.Since(s.Since) < franzMetadataMinAge {
 			resp = listener.Response{} // franz-go tries the next broker immediately only if it gets no response
 		}

@@ -33,7 +33,7 @@ func newIsolatedFixture(t *testing.T) (*fixture, *redirect.State) {
 	o := redirectcore.Observation{Image: w.image.Load(), LeaseExpired: true, Unreachable: []kafka.BrokerID{other}}
 	tracker.Observe(o)
 	moved := redirectcore.PartitionKey{Topic: topicID("moved")}
-	tracker.RecordResponse([]redirectcore.PartitionState{{PartitionKey: moved, Leader: redirectcore.Leader{ID: 3, Epoch: 1}}}, 0)
+	tracker.RecordResponse([]redirectcore.PartitionState{{PartitionKey: moved, Leader: redirectcore.Leader{ID: 3, Epoch: 1}, ISR: []kafka.BrokerID{3}}}, 0)
 	r.state = redirect.State{View: tracker.Observe(o).View, Since: time.Now()}
 	return w, &r.state
 }
@@ -64,8 +64,14 @@ func TestRedirectedPartitions(t *testing.T) {
 		if got := res.Topics[0].Partitions[0].Leader; got != want.leader || len(res.Brokers) != 3 {
 			t.Errorf("%s: got leader %d and %d brokers, want leader %d and all brokers", name, got, len(res.Brokers), want.leader)
 		}
-		if isr := res.Topics[0].Partitions[0].ISR; slices.Contains(isr, int32(self)) == (name == "moved") {
+		isr := res.Topics[0].Partitions[0].ISR
+		if name == "moved" && !slices.Equal(isr, []int32{3}) || name != "moved" && !slices.Contains(isr, int32(self)) {
 			t.Errorf("%s: got the ISR %v", name, isr)
+		}
+		describe := &kmsg.DescribeTopicPartitionsRequest{Topics: []kmsg.DescribeTopicPartitionsRequestTopic{{Topic: name}}}
+		described := sendAs[*kmsg.DescribeTopicPartitionsResponse](w, "CLIENTS", "client", 0, describe).Topics[0].Partitions[0]
+		if described.LeaderID != want.leader || !slices.Equal(described.ISR, isr) {
+			t.Errorf("%s: DescribeTopicPartitions disagrees with Metadata: %+v", name, described)
 		}
 	}
 }

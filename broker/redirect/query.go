@@ -3,7 +3,6 @@ package redirect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,10 +46,14 @@ func (r *Redirector) requestMetadata(ctx context.Context, q *core.Query) (states
 	}
 	for _, t := range resp.(*kmsg.MetadataResponse).Topics {
 		for _, p := range t.Partitions {
+			var isr []kafka.BrokerID
+			for _, id := range p.ISR {
+				isr = append(isr, kafka.BrokerID(id))
+			}
 			states = append(states, core.PartitionState{
 				PartitionKey: core.PartitionKey{Topic: t.TopicID, Partition: kafka.PartitionID(p.Partition)},
 				Leader:       core.Leader{ID: kafka.BrokerID(p.Leader), Epoch: kafka.LeaderEpoch(p.LeaderEpoch)},
-				InSync:       slices.Contains(p.ISR, int32(r.cfg.Self)),
+				ISR:          isr,
 			})
 		}
 	}

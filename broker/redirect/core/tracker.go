@@ -52,7 +52,11 @@ type Query struct {
 type PartitionState struct {
 	PartitionKey
 	Leader Leader
-	InSync bool // this broker is in the ISR
+	ISR    []kafka.BrokerID
+}
+
+func (s PartitionState) equal(other PartitionState) bool {
+	return s.Leader == other.Leader && slices.Equal(s.ISR, other.ISR)
 }
 
 // Tracker collects the evidence that a broker has been replaced. It is not safe for concurrent use.
@@ -78,7 +82,7 @@ type doubt struct {
 	// fetchesUntilMs holds the time at which the latest fetch of each follower ends.
 	fetchesUntilMs map[kafka.BrokerID]int64
 	diskStalled    bool
-	moved          map[PartitionKey]Leader // immutable
+	moved          map[PartitionKey]PartitionState // immutable
 	movedUntilMs   int64
 	queryAtMs      int64
 	peerIndex      int
@@ -134,7 +138,8 @@ func (t *Tracker) updateView(o Observation, silent []kafka.BrokerID) *View {
 	switch old := d.view; {
 	case len(v.suspects) == 0 && len(v.moved) == 0:
 		d.view = nil
-	case old == nil || old.behind != v.behind || !slices.Equal(old.suspects, v.suspects) || !slices.Equal(old.gone, v.gone) || !maps.Equal(old.moved, v.moved):
+	case old == nil || old.behind != v.behind || !slices.Equal(old.suspects, v.suspects) || !slices.Equal(old.gone, v.gone),
+		!maps.EqualFunc(old.moved, v.moved, PartitionState.equal):
 		d.view = v
 	}
 	return d.view
@@ -142,8 +147,8 @@ func (t *Tracker) updateView(o Observation, silent []kafka.BrokerID) *View {
 
 // behind reports whether an image lacks a change that another broker has reported.
 func (t *Tracker) behind(im *image.Image) bool {
-	for key, leader := range t.doubt.moved {
-		if topic := im.Topic(key.Topic); topic != nil && t.lost(topic.Partition(key.Partition), PartitionState{Leader: leader}) {
+	for key, reported := range t.doubt.moved {
+		if topic := im.Topic(key.Topic); topic != nil && t.lost(topic.Partition(key.Partition), PartitionState{Leader: reported.Leader}) {
 			return true
 		}
 	}
@@ -193,16 +198,16 @@ func (t *Tracker) RecordResponse(states []PartitionState, nowMs int64) {
 	if t.querying = false; d == nil {
 		return
 	}
-	moved, confirmed := map[PartitionKey]Leader{}, false
+	moved, confirmed := map[PartitionKey]PartitionState{}, false
 	if nowMs < d.movedUntilMs {
 		maps.Copy(moved, d.moved)
 	}
 	for _, s := range states {
 		switch topic := d.image.Topic(s.Topic); {
-		case topic == nil || s.Leader.Epoch < moved[s.PartitionKey].Epoch: // Another peer has reported a later state.
+		case topic == nil || s.Leader.Epoch < moved[s.PartitionKey].Leader.Epoch: // Another peer has reported a later state.
 		case t.lost(topic.Partition(s.Partition), s):
-			moved[s.PartitionKey], confirmed = s.Leader, true
-		case s.Leader.Epoch > moved[s.PartitionKey].Epoch: // Within an epoch, this peer may have missed an ISR change.
+			moved[s.PartitionKey], confirmed = s, true
+		case s.Leader.Epoch > moved[s.PartitionKey].Leader.Epoch: // Within an epoch, this peer may have missed an ISR change.
 			delete(moved, s.PartitionKey)
 		}
 	}
@@ -221,5 +226,5 @@ func (t *Tracker) lost(old *image.Partition, now PartitionState) bool {
 	}
 	// Within a leader epoch, the peer's ISR may be the older one. It is credible only if a stall explains the removal.
 	newer := now.Leader.Epoch > old.LeaderEpoch || now.Leader.Epoch == old.LeaderEpoch && t.doubt.diskStalled
-	return newer && !now.InSync && slices.Contains(old.ISR, t.Self)
+	return newer && !slices.Contains(now.ISR, t.Self) && slices.Contains(old.ISR, t.Self)
 }

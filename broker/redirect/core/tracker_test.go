@@ -182,7 +182,7 @@ func TestLaggingPeerWithdrawsNoRedirect(t *testing.T) {
 	s.after(1, Redirect)
 	s.RecordResponse([]PartitionState{
 		{PartitionKey: PartitionKey{kafka.TopicID{1}, 0}, Leader: Leader{2, 6}},
-		{PartitionKey: PartitionKey{kafka.TopicID{1}, 2}, Leader: Leader{3, 6}, InSync: true},
+		{PartitionKey: PartitionKey{kafka.TopicID{1}, 2}, Leader: Leader{3, 6}, ISR: brokers{3, 1}},
 	}, s.NowMs)
 	s.after(1, Redirect, Serve, Redirect)
 }
@@ -211,5 +211,23 @@ func TestLeadsNoneNeedsASuccessorForEveryPartition(t *testing.T) {
 		if s.after(graceMs, Redirect); s.last.View.LeadsNone(s.Image.TopicByName("t")) != (id == 0) {
 			t.Errorf("wrong result after partition %d has moved", id)
 		}
+	}
+}
+
+func TestISRFollowsThePeersReports(t *testing.T) {
+	s := newStory(t)
+	s.DiskStalled = true
+	s.after(0)
+	for _, c := range []struct{ reported, want brokers }{{brokers{1, 2, 3}, brokers{2, 3}}, {brokers{2}, brokers{2}}, {brokers{2, 3}, brokers{2, 3}}} {
+		s.RecordResponse([]PartitionState{{PartitionKey{kafka.TopicID{1}, 0}, Leader{2, 6}, c.reported}}, s.NowMs)
+		s.after(1, Redirect)
+		if got := s.last.View.ISR(s.Image.TopicByName("t"), 0); !slices.Equal(got, c.want) {
+			t.Errorf("got the ISR %v after a report of %v, want %v", got, c.reported, c.want)
+		}
+	}
+	s.RecordResponse([]PartitionState{{PartitionKey{kafka.TopicID{1}, 2}, Leader{2, 5}, brokers{2, 4}}}, s.NowMs)
+	s.after(1)
+	if got := s.last.View.ISR(s.Image.TopicByName("t"), 2); !slices.Equal(got, brokers{2}) {
+		t.Errorf("got the ISR %v within one epoch, want only the replica that both the image and the report have", got)
 	}
 }

@@ -37,8 +37,8 @@ type View struct {
 	self kafka.BrokerID
 	// suspects are the silent peers that may have replaced this broker recently. gone are all peers that have stopped fetching, including the suspects.
 	suspects, gone []kafka.BrokerID
-	// moved holds the current leaders of the partitions whose leadership or ISR membership this broker has lost, according to another broker.
-	moved  map[PartitionKey]Leader
+	// moved holds the current state of the partitions whose leadership or ISR membership this broker has lost, according to another broker.
+	moved  map[PartitionKey]PartitionState
 	behind bool
 }
 
@@ -57,13 +57,8 @@ func (v *View) Route(t *image.Topic, id kafka.PartitionID) (Verdict, Leader) {
 		return Serve, Leader{}
 	}
 	p := t.Partition(id)
-	if leader, ok := v.moved[PartitionKey{t.ID, id}]; ok {
-		if p.LeaderEpoch > leader.Epoch {
-			leader = Leader{p.Leader, p.LeaderEpoch}
-		}
-		if leader.ID != v.self {
-			return Redirect, leader
-		}
+	if current, ok := v.replacement(t, id); ok {
+		return Redirect, current.Leader
 	}
 	suspect := func(id kafka.BrokerID) bool { return slices.Contains(v.suspects, id) }
 	fetches := func(id kafka.BrokerID) bool { return id != v.self && !slices.Contains(v.gone, id) }
@@ -74,6 +69,29 @@ func (v *View) Route(t *image.Topic, id kafka.PartitionID) (Verdict, Leader) {
 		return Refresh, Leader{kafka.NoLeader, p.LeaderEpoch}
 	}
 	return Redirect, Leader{kafka.NoLeader, p.LeaderEpoch}
+}
+
+// replacement returns the latest known state of an existing partition, and whether this broker has lost the partition.
+func (v *View) replacement(t *image.Topic, id kafka.PartitionID) (PartitionState, bool) {
+	current, ok := v.moved[PartitionKey{t.ID, id}]
+	if p := t.Partition(id); p.LeaderEpoch > current.Leader.Epoch {
+		current.Leader, current.ISR = Leader{p.Leader, p.LeaderEpoch}, p.ISR
+	}
+	return current, ok && current.Leader.ID != v.self
+}
+
+// ISR returns the latest known ISR of an existing partition. It omits this broker once another one leads, because a tool that counted this replica could
+// approve the shutdown of another one.
+func (v *View) ISR(t *image.Topic, id kafka.PartitionID) []kafka.BrokerID {
+	p := t.Partition(id)
+	current, ok := v.replacement(t, id)
+	if !ok || current.Leader.ID == kafka.NoLeader {
+		return p.ISR
+	}
+	// Within a leader epoch, either the image or the report can be the older one.
+	return slices.DeleteFunc(slices.Clone(current.ISR), func(id kafka.BrokerID) bool {
+		return id == v.self || p.LeaderEpoch == current.Leader.Epoch && !slices.Contains(p.ISR, id)
+	})
 }
 
 // MayCommit reports whether this broker leads a partition that is not redirected. A write to such a partition must not fail early.
