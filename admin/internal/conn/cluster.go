@@ -58,6 +58,8 @@ type Cluster struct {
 	Admin     *kadm.Client
 	// ForwardedTracker tracks the in-flight requests that need the active controller.
 	ForwardedTracker forwardedTracker
+
+	stallChecks stallChecks
 }
 
 // Connect returns a client for a cluster. It fails if none of a.Brokers responds.

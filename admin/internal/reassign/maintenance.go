@@ -51,13 +51,13 @@ func PlanMaintenance(ctx context.Context, c *conn.Cluster, broker int32, start b
 		return nil, err
 	}
 	report := &Maintenance{Broker: broker, Live: slices.Contains(m.Brokers.NodeIDs(), broker), Alone: []string{}, Short: []string{}}
-	silent := silentBrokers(ctx, c, topicpart.Without(m.Brokers.NodeIDs(), []int32{broker}))
+	failed := failedPeers(ctx, c, m.Brokers, broker)
 	var all []*assignment
 	for _, t := range m.Topics.Sorted() {
 		for _, p := range t.Partitions.Sorted() {
 			if slices.Contains(p.Replicas, broker) {
-				p.ISR = topicpart.Without(p.ISR, silent)
-				t.Partitions[p.Partition] = p // putLast must not choose a silent broker either.
+				p.ISR = topicpart.Without(p.ISR, failed)
+				t.Partitions[p.Partition] = p // putLast must not choose a failed broker either.
 				report.addPartition(p, needed[t.Topic])
 			}
 			all = append(all, &assignment{topic: t.Topic, partition: p.Partition, replicas: slices.Clone(p.Replicas)})
@@ -232,21 +232,26 @@ func ElectFor(ctx context.Context, c *conn.Cluster, broker int32, back bool) (he
 	return len(plan), Elect(ctx, c, plan, false)
 }
 
-// silentBrokers returns the brokers that do not respond. A failed broker stays in the ISR until a controller removes it, but it must not count as a
-// replica that makes stopping another broker safe.
-func silentBrokers(ctx context.Context, c *conn.Cluster, ids []int32) (silent []int32) {
-	brokers := make([]cluster.BrokerInfo, len(ids))
-	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
-		ctx, cancel := context.WithTimeout(ctx, 2*conn.ResponseTimeout) // On a new connection, the dialer times out first.
-		defer cancel()
-		if _, err := conn.RequestCoordinator(ctx, c.Client.Broker(int(ids[i])), kmsg.NewPtrApiVersionsRequest()); err != nil {
-			b.State = cluster.BrokerSilent
-		}
-	})
-	for i, b := range brokers {
-		if b.State == cluster.BrokerSilent {
-			silent = append(silent, ids[i])
+// failedPeers returns the other brokers that do not respond or report a stalled disk. A failed broker stays in the ISR until a controller removes it, but it
+// must not count as a replica that makes stopping this broker safe.
+func failedPeers(ctx context.Context, c *conn.Cluster, brokers kadm.BrokerDetails, broker int32) (failed []int32) {
+	var peers []cluster.BrokerInfo
+	for _, b := range brokers {
+		if b.NodeID != broker {
+			peers = append(peers, cluster.BrokerInfo{ID: b.NodeID, Host: b.Host, Port: b.Port})
 		}
 	}
-	return silent
+	working := make([]bool, len(peers))
+	cluster.EachBroker(peers, func(i int, b *cluster.BrokerInfo) {
+		ctx, cancel := context.WithTimeout(ctx, 2*conn.ResponseTimeout) // On a new connection, the dialer times out first.
+		defer cancel()
+		_, err := conn.RequestCoordinator(ctx, c.Client.Broker(int(b.ID)), kmsg.NewPtrApiVersionsRequest())
+		working[i] = err == nil && !c.ReportsStall(ctx, b.Address())
+	})
+	for i, b := range peers {
+		if !working[i] {
+			failed = append(failed, b.ID)
+		}
+	}
+	return failed
 }

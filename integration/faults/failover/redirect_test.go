@@ -5,11 +5,14 @@ package failover
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,6 +66,34 @@ func TestListsAcrossAStall(t *testing.T) {
 		out, err := b.command("transaction list", nil)
 		return err == nil && complete(out)
 	})
+}
+
+// TestMaintenanceDoesNotCountAStalledFollower uses an ISR of two, in which a demoted broker stays.
+func TestMaintenanceDoesNotCountAStalledFollower(t *testing.T) {
+	testtier.Soak(t)
+	b := startTestbed(t, kvorum, reference)
+	stalled := b.chooseTarget(false, 0)
+	follower := stalled.broker
+	leader := without(b.brokers, follower)[0]
+	for _, line := range []string{"topic create pair -p 1 -c min.insync.replicas=1", fmt.Sprintf("partitions move pair-0=%d,%d", leader.id, follower.id)} {
+		if out, err := b.command(line, nil); err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	leaderIsAlone := func() bool {
+		var status struct{ Alone []string }
+		out, _ := b.command(fmt.Sprintf("cluster maintenance status --broker %d -o json", leader.id), leader) // The broker is not drained.
+		return json.NewDecoder(strings.NewReader(out)).Decode(&status) == nil && slices.Contains(status.Alone, "pair-0")
+	}
+	if leaderIsAlone() {
+		t.Fatal("a healthy follower does not count")
+	}
+	stall(b, stalled)
+	b.WaitUntil("the stalled follower does not count", leaderIsAlone)
+	topics, err := kadm.NewClient(b.NewClient()).ListTopics(t.Context(), "pair")
+	if p := topics["pair"].Partitions[0]; err != nil || len(p.ISR) != 2 {
+		t.Fatalf("the follower counted until it left the ISR: %+v, %v", p, err)
+	}
 }
 
 // requireEarlyFailure sends an acks=all write with a timeout of an hour to a broker that has just failed. The broker must fail the write or disconnect,
