@@ -46,6 +46,8 @@ type Resources struct {
 	mu     sync.Mutex
 	trends map[string]*trend
 	tasks  age.Tasks
+	// blocked has the partitions whose retention a fast clock has blocked, according to health. The guarantee lets them grow.
+	blocked map[*site.Cluster][]string
 }
 
 // Run takes samples until the context ends.
@@ -58,7 +60,41 @@ func (r *Resources) Run(ctx context.Context) {
 }
 
 // Audit takes a sample while all nodes are running.
-func (r *Resources) Audit(ctx context.Context) { r.scrapeAll(ctx) }
+func (r *Resources) Audit(ctx context.Context) {
+	r.scrapeAll(ctx)
+	if slices.ContainsFunc(r.Site.Clusters(), hadFastClock) { // A mirror copies the timestamps to the other cluster.
+		for _, c := range r.Site.Clusters() {
+			r.recordBlocked(c, c.Health(ctx))
+		}
+	}
+}
+
+func hadFastClock(c *site.Cluster) bool {
+	_, fast := c.ClockErrors(time.Time{})
+	return fast > time.Hour
+}
+
+func (r *Resources) recordBlocked(c *site.Cluster, h site.Health) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.blocked == nil {
+		r.blocked = map[*site.Cluster][]string{}
+	}
+	if i := slices.IndexFunc(h.Warnings, func(f site.Finding) bool { return f.Kind == "future-timestamps" }); i >= 0 {
+		r.blocked[c] = h.Warnings[i].Partitions
+	} else if h.Healthy { // Otherwise a broker may not have reported.
+		delete(r.blocked, c)
+	}
+}
+
+var liveSegmentFile = regexp.MustCompile(`/([^_/][^/]*)/\d{20}\.[a-z]+$`)
+
+func (r *Resources) isBlockedSegment(c *site.Cluster, path string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	match := liveSegmentFile.FindStringSubmatch(path)
+	return match != nil && slices.Contains(r.blocked[c], match[1])
+}
 
 func (r *Resources) scrapeAll(ctx context.Context) {
 	for _, n := range r.Site.Nodes() {
@@ -130,7 +166,7 @@ func (r *Resources) walkDisks() {
 		files, bytes := 0.0, map[string]float64{}
 		for _, n := range c.Nodes() {
 			n.WalkFiles(func(path string, info fs.FileInfo) {
-				if strings.Contains(path, site.CatalogTopic) || retainedByWorkload(path, time.Since(info.ModTime())) {
+				if strings.Contains(path, site.CatalogTopic) || retainedByWorkload(path, time.Since(info.ModTime())) || r.isBlockedSegment(c, path) {
 					return
 				}
 				files++

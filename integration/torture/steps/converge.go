@@ -40,6 +40,9 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 		if command := confirmation.FindString(f.Remedy); command != "" {
 			failures = append(failures, c.Run(ctx, "%s --yes", command).Err())
 		}
+		if lostOnlyCopy(f, c.Brokers()) && !mayBeInBucket(ctx, c, f.Partitions[0]) {
+			failures = append(failures, c.Run(ctx, "%s --yes", f.Commands()[0]).Err())
+		}
 	}
 	if err := errors.Join(failures...); err != nil {
 		return err

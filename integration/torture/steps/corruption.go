@@ -172,18 +172,32 @@ func flipAt(f *os.File, content []byte, position, bit int) (string, error) {
 // The positions of fields in a record batch.
 const lengthAt, leaderEpochAt, magicAt = 8, 12, 16
 
+// storedBatch is the position of a batch in a segment file.
+type storedBatch struct {
+	base       model.Offset
+	start, end int
+}
+
+// batchesIn stops at the first impossible length.
+func batchesIn(segment []byte) (all []storedBatch) {
+	for start, end := 0, 0; start+magicAt < len(segment); start = end {
+		end = start + leaderEpochAt + int(binary.BigEndian.Uint32(segment[start+lengthAt:]))
+		if end <= start+magicAt || end > len(segment) {
+			break
+		}
+		all = append(all, storedBatch{model.Offset(binary.BigEndian.Uint64(segment[start:])), start, end})
+	}
+	return all
+}
+
 // flipInBatch spares the base offset and the leader epoch. No CRC covers them, and the guarantee states that limit.
 func (s step) flipInBatch(eligible func(base model.Offset) bool) damage {
 	return func(f *os.File, content []byte) (string, error) {
 		var positions []int
-		for start, end := 0, 0; start+magicAt < len(content); start = end {
-			end = start + leaderEpochAt + int(binary.BigEndian.Uint32(content[start+lengthAt:]))
-			if end <= start+magicAt || end > len(content) {
-				break
-			}
-			if eligible(model.Offset(binary.BigEndian.Uint64(content[start:]))) {
-				inBody := start + magicAt + s.rand.IntN(end-start-magicAt)
-				positions = append(positions, inBody, inBody, inBody, start+lengthAt+s.rand.IntN(4))
+		for _, b := range batchesIn(content) {
+			if eligible(b.base) {
+				inBody := b.start + magicAt + s.rand.IntN(b.end-b.start-magicAt)
+				positions = append(positions, inBody, inBody, inBody, b.start+lengthAt+s.rand.IntN(4))
 			}
 		}
 		if len(positions) == 0 {
