@@ -99,7 +99,10 @@ func addPartitions(in Input, guard *guardrail.Checker, req *kmsg.CreatePartition
 func assignMore(in Input, req *kmsg.CreatePartitionsRequestTopic, topic *image.Topic, more int) ([][]kafka.BrokerID, *errcode.Error) {
 	factor := 0
 	for _, p := range topic.Partitions() {
-		factor = len(p.Replicas)
+		// Apache Kafka also counts the replicas that a reassignment removes, so a client's own assignment may have that size.
+		if factor = len(p.Replicas); len(req.Assignment) == 0 || len(req.Assignment[0].Replicas) != factor {
+			factor -= len(p.Removing)
+		}
 		break
 	}
 	if req.Assignment == nil {
