@@ -97,6 +97,7 @@ func (d *Dirs) findBlocked(ctx context.Context) {
 			}
 		}
 	}
+	slices.SortFunc(found, func(a, b problem.Problem) int { return slices.Compare(a.Partitions, b.Partitions) })
 	d.permits.mu.Lock()
 	defer d.permits.mu.Unlock()
 	d.permits.blocked = found
