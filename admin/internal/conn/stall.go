@@ -46,6 +46,8 @@ func (c *Cluster) ReportsStall(ctx context.Context, address string) bool {
 			return true
 		}
 	}
-	c.stallChecks.pass(address)
+	if ctx.Err() == nil {
+		c.stallChecks.pass(address)
+	}
 	return false
 }
