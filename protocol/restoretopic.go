@@ -22,6 +22,9 @@ type RestoredPartition struct {
 	Directories    []kafka.DirectoryID  `json:"directories"` // parallel to Replicas; zero if unknown
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
+	// Adding and Removing are the replicas of a reassignment that was in progress.
+	Adding   []kafka.BrokerID `json:"adding,omitempty"`
+	Removing []kafka.BrokerID `json:"removing,omitempty"`
 	// ResetOffset is the log end offset if the partition needs a producer reset, because a mirror has written to it. Otherwise it is 0.
 	ResetOffset kafka.Offset `json:"reset_offset,omitempty"`
 }

@@ -128,7 +128,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 func RetainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *image.Partition) *logdirs.RetainedLog {
 	k := &logdirs.RetainedLog{
 		Topic: t.Name, TopicID: t.ID, Partition: id, Partitions: t.PartitionCount(), MetadataOffset: im.At().Offset,
-		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch,
+		Replicas: p.Replicas, ISR: p.ISR, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Adding: p.Adding, Removing: p.Removing,
 	}
 	if len(p.ISR) == 0 { // The eligible leader replicas of an offline partition have every committed record.
 		k.ISR = p.ELR

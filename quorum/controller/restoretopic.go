@@ -81,7 +81,7 @@ func guardRestored(in Input, guard *guardrail.Checker, t *protocol.RestoredTopic
 	}
 	planned := guardrail.Topic{Name: t.Name, Partitions: len(t.Partitions), ReplicationFactor: len(t.Partitions[0].Replicas), Configs: t.Configs}
 	for i := range t.Partitions {
-		planned.ReplicationFactor = min(planned.ReplicationFactor, len(t.Partitions[i].Replicas))
+		planned.ReplicationFactor = min(planned.ReplicationFactor, len(t.Partitions[i].Replicas)-len(t.Partitions[i].Removing))
 	}
 	if err := guard.Create(planned); err != nil {
 		return nil, err
@@ -122,10 +122,15 @@ func checkRestored(in Input, t *protocol.RestoredTopic) *errcode.Error {
 				return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: broker %d is not registered or is listed more than once.", i, id)
 			}
 		}
-		for j, id := range p.ISR {
-			if !slices.Contains(p.Replicas, id) || slices.Contains(p.ISR[:j], id) {
-				return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: ISR member %d is not a replica or is listed more than once.", i, id)
+		for _, subset := range [][]kafka.BrokerID{p.ISR, p.Adding, p.Removing} {
+			for j, id := range subset {
+				if !slices.Contains(p.Replicas, id) || slices.Contains(subset[:j], id) {
+					return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: broker %d is not a replica or is listed more than once.", i, id)
+				}
 			}
+		}
+		if len(p.Removing) == len(p.Replicas) {
+			return errcode.New(errcode.InvalidReplicaAssignment, "Partition %d: the reassignment removes all replicas.", i)
 		}
 	}
 	return nil
@@ -179,7 +184,7 @@ func restoredPartition(im *image.Image, t *protocol.RestoredTopic, i int, versio
 	from := &t.Partitions[i]
 	p := &record.PartitionRecord{
 		PartitionID: kafka.PartitionID(i), TopicID: t.TopicID, Replicas: from.Replicas, ISR: from.ISR, Leader: kafka.NoLeader,
-		LeaderEpoch: from.LeaderEpoch + 1, PartitionEpoch: from.PartitionEpoch + 1,
+		LeaderEpoch: from.LeaderEpoch + 1, PartitionEpoch: from.PartitionEpoch + 1, AddingReplicas: from.Adding, RemovingReplicas: from.Removing,
 	}
 	inactive := func(id kafka.BrokerID) bool { return !im.Broker(id).Active() }
 	if running := slices.DeleteFunc(slices.Clone(from.ISR), inactive); len(running) > 0 {

@@ -47,6 +47,8 @@ func TestRestoreTopic(t *testing.T) {
 	wantRejected("brokers would ignore the reset", "later than 0.9.0", func(r *protocol.RestoredTopic) { r.Partitions[0].ResetOffset = 1 })
 	wantRejected("unregistered broker", "not registered", func(r *protocol.RestoredTopic) { r.Partitions[0].Replicas = []kafka.BrokerID{99, 1, 2} })
 	wantRejected("ISR member is not a replica", "is not a replica", func(r *protocol.RestoredTopic) { r.Partitions[0].ISR = []kafka.BrokerID{99} })
+	wantRejected("added broker is not a replica", "is not a replica", func(r *protocol.RestoredTopic) { r.Partitions[0].Adding = []kafka.BrokerID{99} })
+	wantRejected("no target replica", "removes all replicas", func(r *protocol.RestoredTopic) { r.Partitions[0].Removing = r.Partitions[0].Replicas })
 
 	d, res := RestoreTopic(c.in, request(func(*protocol.RestoredTopic) {}))
 	if res.ErrorCode != 0 || !d.Atomic {

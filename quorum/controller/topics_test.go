@@ -299,6 +299,24 @@ func TestCreatePartitions(t *testing.T) {
 	}
 }
 
+func TestNewPartitionsDoNotCountReplicasThatAreBeingRemoved(t *testing.T) {
+	c := newCluster(t, image.MV43IV0, someBrokers(3)...)
+	id, replicas := kafka.TopicID{7}, []kafka.BrokerID{1, 2}
+	c.fold(message(&record.TopicRecord{Name: "t", TopicID: id}),
+		message(&record.PartitionRecord{TopicID: id, Replicas: replicas, AddingReplicas: replicas[:1], RemovingReplicas: replicas[1:],
+			ISR: replicas[1:], Leader: 2}))
+	for i, request := range []kmsg.CreatePartitionsRequestTopic{
+		morePartitions("t", 2), morePartitions("t", 3, []int32{1}), morePartitions("t", 4, []int32{1, 2}),
+	} {
+		d, res := c.createPartitions(request)
+		wantError(t, "t", res.Topics[0].ErrorCode, res.Topics[0].ErrorMessage, errcode.None, "")
+		c.fold(d.Records...)
+		if p := c.im.Topic(id).Partition(kafka.PartitionID(i + 1)); len(p.Replicas) != []int{1, 1, 2}[i] {
+			t.Errorf("%+v: got the replicas %v", request, p.Replicas)
+		}
+	}
+}
+
 func TestCreatePartitionsErrors(t *testing.T) {
 	c := newCluster(t, image.MV43IV0, aBroker(1), aBroker(2, fenced))
 	c.mustCreate(newTopic("t", 2, 1))

@@ -359,7 +359,9 @@ func (k *retainedTopics) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*pr
 		if len(logs) == 0 {
 			return nil, fmt.Errorf("no broker retains a log of partition %d", i)
 		}
-		latest := slices.MaxFunc(logs, func(a, b retainedLog) int { return cmp.Compare(a.PartitionEpoch, b.PartitionEpoch) })
+		latest := slices.MaxFunc(logs, func(a, b retainedLog) int { // Earlier releases do not record a reassignment.
+			return cmp.Or(cmp.Compare(a.PartitionEpoch, b.PartitionEpoch), cmp.Compare(len(a.Removing), len(b.Removing)))
+		})
 		topic.Configs = latest.Configs
 		p := protocol.RestoredPartition{LeaderEpoch: latest.LeaderEpoch, PartitionEpoch: latest.PartitionEpoch}
 		for _, id := range latest.Replicas {
@@ -382,9 +384,22 @@ func (k *retainedTopics) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*pr
 			}
 			p.ISR = []kafka.BrokerID{longest.broker}
 		}
+		if len(p.ISR) < len(p.Replicas) { // Only a change of the ISR completes a reassignment.
+			p.Adding, p.Removing = resumedReassignment(&latest, k.registered)
+		}
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	return topic, nil
+}
+
+// resumedReassignment returns the reassignment that the deletion interrupted. Without it, the partition would keep both its old and its new replicas. It
+// is dropped if a target broker has been unregistered, because its completion would then lower the replication factor.
+func resumedReassignment(l *retainedLog, registered []kafka.BrokerID) (adding, removing []kafka.BrokerID) {
+	gone := func(id kafka.BrokerID) bool { return !slices.Contains(registered, id) }
+	if slices.ContainsFunc(l.Replicas, func(id kafka.BrokerID) bool { return gone(id) && !slices.Contains(l.Removing, id) }) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(slices.Clone(l.Adding), gone), slices.DeleteFunc(slices.Clone(l.Removing), gone)
 }
 
 // holdPollInterval is the interval between polls of the brokers during a restore.

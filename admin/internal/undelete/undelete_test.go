@@ -83,3 +83,33 @@ func TestRetainedAfterPurge(t *testing.T) {
 		t.Errorf("got brokers %v, want [1]", got)
 	}
 }
+
+func TestReassignmentResumesOnlyWithAllOfItsTargets(t *testing.T) {
+	type brokers = []kafka.BrokerID
+	var l retainedLog
+	l.Replicas, l.Adding, l.Removing = brokers{1, 2, 3}, brokers{2}, brokers{3}
+	for _, c := range []struct{ registered, adding, removing brokers }{
+		{brokers{1, 2, 3}, brokers{2}, brokers{3}}, {brokers{1, 2}, brokers{2}, nil}, {brokers{1, 3}, nil, nil}, {brokers{2, 3}, nil, nil},
+	} {
+		if adding, removing := resumedReassignment(&l, c.registered); !slices.Equal(adding, c.adding) || !slices.Equal(removing, c.removing) {
+			t.Errorf("got adding %v and removing %v, want %+v", adding, removing, c)
+		}
+	}
+}
+
+func TestReassignmentComesFromTheLogThatRecordsIt(t *testing.T) {
+	var earlier retainedLog
+	earlier.broker, earlier.Replicas, earlier.ISR, earlier.Synced = 1, []kafka.BrokerID{2, 1}, []kafka.BrokerID{1}, true
+	current := earlier
+	current.broker, current.Adding, current.Removing = 2, []kafka.BrokerID{2}, []kafka.BrokerID{1}
+	k := &retainedTopics{registered: earlier.Replicas}
+	topic, err := k.restored(&DeletedTopic{logs: [][]retainedLog{{earlier, current}}}, false, false)
+	if err != nil || !slices.Equal(topic.Partitions[0].Removing, current.Removing) {
+		t.Errorf("got %+v and %v, want the reassignment", topic, err)
+	}
+	k.registered = current.Adding
+	topic, err = k.restored(&DeletedTopic{logs: [][]retainedLog{{current}}}, true, false)
+	if err != nil || len(topic.Partitions[0].Adding) > 0 {
+		t.Errorf("got %+v and %v, want no reassignment, because only its target remains", topic, err)
+	}
+}

@@ -60,6 +60,9 @@ type RetainedLog struct {
 	ISR            []kafka.BrokerID     `json:"isr"`
 	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
 	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
+	// Adding and Removing are the replicas of a reassignment that was in progress.
+	Adding   []kafka.BrokerID `json:"adding,omitempty"`
+	Removing []kafka.BrokerID `json:"removing,omitempty"`
 
 	// The offsets of the log at deletion. LogEnd is NoOffset if the log had not been opened since startup.
 	LogStart      kafka.Offset `json:"log_start"`

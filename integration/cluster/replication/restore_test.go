@@ -39,12 +39,7 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	seeds, dirs := cluster.Bootstrap(brokers), cluster.DataDirs(brokers...)
 	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	admin := kadm.NewClient(client)
-	kvorum := func(words string) {
-		t.Helper()
-		if out, err := exec.CommandContext(ctx, cluster.Binary(t), append(strings.Fields(words), "-b", seeds[2])...).CombinedOutput(); err != nil {
-			t.Fatalf("kvorum %s: %v\n%s", words, err, out)
-		}
-	}
+	kvorum := commandsFor(ctx, t, seeds[2])
 	cluster.CreateTopic(ctx, t, admin, restoredPartitions, 3, nil, restoredTopic)
 	cluster.AwaitISR(ctx, t, admin, restoredTopic, 3)
 	fillRestored(ctx, t, client)
@@ -105,6 +100,52 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// TestRestoreResumesAReassignment deletes a topic while one of its partitions moves to a stopped broker.
+func TestRestoreResumesAReassignment(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
+	brokers := q.StartKvorumBrokers(ctx, t, 2, map[string]string{"kvorum.topic.restore.window.ms": "3600000", "kvorum.topic.restore.min.free.percent": "0"})
+	seeds, target := cluster.Bootstrap(brokers)[:1], brokers[1]
+	target.Stop(t)
+	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	admin, kvorum := kadm.NewClient(client), commandsFor(ctx, t, seeds[0])
+	cluster.CreateTopic(ctx, t, admin, restoredPartitions, 1, nil, restoredTopic)
+	fillRestored(ctx, t, client)
+	before := contents(ctx, t, seeds)
+	awaitReplicas := func(count int) {
+		cluster.Eventually(ctx, t, fmt.Sprint(count, " replicas"), func(ctx context.Context) error {
+			topics, err := admin.ListTopics(ctx, restoredTopic)
+			if replicas := topics[restoredTopic].Partitions[0].Replicas; err == nil && (len(replicas) != count || replicas[0] != target.ID) {
+				err = fmt.Errorf("the replicas are %v", replicas)
+			}
+			return err
+		})
+	}
+	if _, err := admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{restoredTopic: {0: {target.ID}}}); err != nil {
+		t.Fatal(err)
+	}
+	awaitReplicas(2)
+	kvorum("topic delete " + restoredTopic)
+	q.RunKvorumBrokers(ctx, t, brokers[1:])
+	kvorum("topic restore " + restoredTopic)
+	awaitReplicas(1)
+	if after := contents(ctx, t, seeds); after != before {
+		t.Errorf("the content hash changed from %s to %s", before, after)
+	}
+}
+
+// commandsFor returns a function that runs a command against a broker, and fails the test if the command fails.
+func commandsFor(ctx context.Context, t *testing.T, broker string) func(words string) {
+	return func(words string) {
+		t.Helper()
+		if out, err := exec.CommandContext(ctx, cluster.Binary(t), append(strings.Fields(words), "-b", broker)...).CombinedOutput(); err != nil {
+			t.Fatalf("kvorum %s: %v\n%s", words, err, out)
+		}
+	}
 }
 
 // fillRestored writes random records to all partitions.
