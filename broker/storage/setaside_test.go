@@ -58,6 +58,19 @@ func TestSetAsideHoldsExactlyWhatTruncationRemoves(t *testing.T) {
 	}
 }
 
+func TestShortenedSegmentDoesNotPreventSettingAside(t *testing.T) {
+	l, want := logWithSegments(t, pebblevfs.NewMem())
+	first := (*l.segments.Load())[0]
+	mustSucceed(t, l.Flush())
+	mustSucceed(t, first.log.CloseIfIdle())
+	mustSucceed(t, vfs.Replace(l.fs(), first.log.Name(), bytes.Clone(want[:100])))
+	clear(want[100:first.size.Load()])
+	s := NewSetAsideStore(l.fs())
+	if got, err := s.Read(mustSetAside(t, s, l, 0, true, testNow), 0, 1<<20); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("the copy does not have every remaining byte at its position: %v", err)
+	}
+}
+
 func TestSetAsideIsCompleteOrAbsentAfterAPowerLoss(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
 	l, all := logWithSegments(t, mem)

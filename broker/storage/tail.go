@@ -42,13 +42,22 @@ func (t Tail) Bytes() (n int64) {
 	return n
 }
 
+// zeros is an endless reader of zero bytes.
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
+
+// copyTo writes zeros for the bytes that a shortened file has lost. An export then reports the damage, and still finds the later batches.
 func (t Tail) copyTo(w io.Writer) error {
 	for _, r := range t.ranges {
 		f, err := r.file.Acquire()
 		if err != nil {
 			return err
 		}
-		_, err = io.CopyN(w, io.NewSectionReader(f, r.position, r.size-r.position), r.size-r.position)
+		_, err = io.CopyN(w, io.MultiReader(io.NewSectionReader(f, r.position, r.size-r.position), zeros{}), r.size-r.position)
 		r.file.Release()
 		if err := errors.Join(err, r.file.CloseIfIdle()); err != nil {
 			return fmt.Errorf("copy %s: %w", r.file.Name(), err)
