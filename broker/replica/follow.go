@@ -68,8 +68,9 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 	if ok && (change.Truncate || change.Restart) { // A truncation waits for all readers of the log, but an append does not.
 		// Setting records aside can take a long time, so it happens without the role lock. Only this fetcher changes the log during the epoch, and the
 		// second decision rejects the response if the epoch has changed in between.
+		l := p.Log() // A repair may replace the log once the lock is released.
 		p.role.RUnlock()
-		if err := p.owner.truncationGuard.preserveFollower(p, requested.LeaderEpoch, change); err != nil {
+		if err := p.owner.truncationGuard.preserveFollower(p, l, requested.LeaderEpoch, change); err != nil {
 			return true, errcode.New(errcode.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
@@ -81,7 +82,8 @@ func (p *Partition) applyResponse(requested core.FetchRequest, a core.FetchRespo
 	if !ok {
 		return false, nil
 	}
-	if err := p.do(change, records); err != nil {
+	err := p.do(change, records)
+	if p.trackTruncation(requested.LeaderEpoch, change, err); err != nil {
 		return true, p.owner.failed(p, err)
 	}
 	p.owner.truncationGuard.unblock(p)

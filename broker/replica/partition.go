@@ -28,6 +28,8 @@ type Partition struct {
 	ledTiered atomic.Pointer[kafka.LeaderEpoch]
 	// preserved is what an unfinished repair has set aside, or nil.
 	preserved atomic.Pointer[preservedPrefix]
+	// pendingTruncation is nil unless corruption has prevented the last change of the follower's log.
+	pendingTruncation atomic.Pointer[pendingTruncation]
 
 	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
 	// completes before the next epoch begins.

@@ -247,6 +247,7 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 		a.HighWatermark = l.HighWatermark()
 		if corruption != nil {
 			a.Corrupt, a.From = true, corruption.From
+			_, a.TruncationPending = p.truncationPending(state.LeaderEpoch)
 		}
 	}
 	return a

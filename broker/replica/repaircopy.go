@@ -301,7 +301,7 @@ func (c *repairCopy) swap() (bool, error) {
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != c.follower.Epoch() || p.fault() != nil || !dirs.Repairing(p.name) {
 		return false, errLeaderChanged
 	}
-	if ends, err := AddTail(c.log, p.Log(), p.stale(), c.ps.clock.Now().UnixMilli()); !ends || err != nil {
+	if covered, err := c.coverTail(); !covered || err != nil {
 		return false, err
 	}
 	l, err := dirs.FinishMove(p.name)
@@ -309,6 +309,7 @@ func (c *repairCopy) swap() (bool, error) {
 		p.mu.Lock()
 		p.switchLog(l)
 		p.preserved.Store(nil)
+		p.pendingTruncation.Store(nil)
 		if p.follower != nil {
 			p.follower.Rebuilt()
 		}

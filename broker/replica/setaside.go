@@ -90,8 +90,7 @@ func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) err
 }
 
 // preserveFollower is preserve for a follower's own log. A failure is reported until unblock is called or the leader epoch changes.
-func (g *TruncationGuard) preserveFollower(p *Partition, epoch kafka.LeaderEpoch, d core.LogChange) error {
-	l := p.Log()
+func (g *TruncationGuard) preserveFollower(p *Partition, l *storage.Log, epoch kafka.LeaderEpoch, d core.LogChange) error {
 	err := g.preserve(l, d.DiscardsFrom, d.Discards)
 	if err == nil || l.Err() != nil { // An offline log is reported as such.
 		return err

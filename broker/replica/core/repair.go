@@ -42,6 +42,8 @@ type RepairState struct {
 	// repair, because they are not known to be committed and may still be truncated.
 	Corrupt             bool
 	From, HighWatermark kafka.Offset
+	// TruncationPending is true if the corruption prevents a truncation, so that the high watermark cannot advance.
+	TruncationPending bool
 	// CopyExists is true if a repair copy exists, which shows that a repair was needed.
 	CopyExists bool
 	// LacksPrefix is true if the earliest records were only in remote storage when the topic stopped being tiered.
@@ -60,7 +62,7 @@ func (a RepairState) Method() RepairMethod {
 		return NoRepair
 	case a.Closed:
 		return CopyAsReplica
-	case a.CopyExists, a.Corrupt && a.From < a.HighWatermark, a.LacksPrefix, a.MissesPrefix, a.Stale:
+	case a.CopyExists, a.Corrupt && (a.From < a.HighWatermark || a.TruncationPending), a.LacksPrefix, a.MissesPrefix, a.Stale:
 		return CopyAsConsumer
 	default:
 		return NoRepair
