@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -107,4 +108,22 @@ func TestHistoryFilesAreRemovedWithTheirSnapshots(t *testing.T) {
 	mustSucceed(t, l.Close(), l.fs().Remove(l.at(logfile.Name(4, logfile.Snapshot))))
 	l = mustOpen(t, o)
 	check("after another implementation removed the snapshot")
+}
+
+// TestReplacementInheritsOnlySharedHistory replaces a log with a copy that has only the producer's last batch, at the same offset.
+func TestReplacementInheritsOnlySharedHistory(t *testing.T) {
+	for epoch, shared := range map[kafka.LeaderEpoch]bool{0: true, 1: false} {
+		old, l := mustOpen(t, testOptions(t, vfs.Default, t.TempDir())), mustOpen(t, testOptions(t, vfs.Default, t.TempDir()))
+		appendPipeline(t, old)
+		b := batch.NewBuilder(batch.Compression{})
+		b.SetProducer(7, 0, 7, false)
+		b.Add(testNow, nil, []byte("last"))
+		mustSucceed(t, l.TruncateFullyAndStartAt(7))
+		_, err := l.AppendFollower(b.AppendTo(nil, 7, epoch), testNow)
+		mustSucceed(t, err)
+		l.InheritProducers(old)
+		if inherited := slices.Equal(l.Producers()[0].Batches(), old.Producers()[0].Batches()); inherited != shared {
+			t.Errorf("copy in leader epoch %d: inherited the earlier batches: %t, want %t", epoch, inherited, shared)
+		}
+	}
 }

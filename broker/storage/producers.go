@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"slices"
+
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 )
@@ -14,12 +16,18 @@ func (l *Log) InheritProducers(old *Log) {
 	if copied := kafka.Offset(old.copied.Load()); copied > 0 {
 		l.SetCopiedEnd(copied, old.EpochAt(copied-1))
 	}
+	// The copy lacks batches that were compacted or deleted. A batch that old has in another leader epoch has diverged, whatever its sequence number.
+	history := slices.DeleteFunc(old.Producers(), func(e producer.Entry) bool {
+		last, _ := e.Last()
+		own, other := l.EpochAt(last.LastOffset), old.EpochAt(last.LastOffset)
+		return own != other && own != kafka.NoEpoch && other != kafka.NoEpoch
+	})
 	old.producing.Lock()
 	defer old.producing.Unlock()
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Inherit(old.producers)
-	l.producers.RestoreBatches(old.producers.Entries()) // The copy lacks batches that were compacted or deleted.
+	l.producers.RestoreBatches(history)
 }
 
 // Producers returns the state of the partition's producers, for DescribeProducers.
