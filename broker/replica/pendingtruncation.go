@@ -14,47 +14,62 @@ import (
 type pendingTruncation struct {
 	log   *storage.Log
 	epoch kafka.LeaderEpoch
-	to    kafka.Offset
+	// The truncation would remove the records from to up to end.
+	to, end kafka.Offset
 }
 
 // trackTruncation records the result of a change to a follower's log. The caller must hold role.
 func (p *Partition) trackTruncation(epoch kafka.LeaderEpoch, d core.LogChange, err error) {
 	if d.Truncate && errcode.CodeOf(err) == errcode.CorruptMessage {
-		p.pendingTruncation.Store(&pendingTruncation{p.Log(), epoch, d.To})
+		p.pendingTruncation.Store(&pendingTruncation{p.Log(), epoch, d.To, p.Log().LogEnd()})
 	} else if p.pendingTruncation.Load() != nil {
 		p.pendingTruncation.Store(nil)
 	}
 }
 
-// truncationPending returns the offset of the pending truncation of the current log in a leader epoch.
-func (p *Partition) truncationPending(epoch kafka.LeaderEpoch) (kafka.Offset, bool) {
+// truncationPending returns the pending truncation of the current log in a leader epoch.
+func (p *Partition) truncationPending(epoch kafka.LeaderEpoch) (pendingTruncation, bool) {
 	if t := p.pendingTruncation.Load(); t != nil && t.log == p.Log() && t.epoch == epoch {
-		return t.to, true
+		return *t, true
 	}
-	return 0, false
+	return pendingTruncation{}, false
 }
 
-// coverTail reports whether the end of the log is in the copy or has been set aside. The caller must hold role.
-func (c *repairCopy) coverTail() (bool, error) {
-	l := c.p.Log()
-	to, pending := c.p.truncationPending(c.follower.Epoch())
+// preserveDiverged sets aside what a pending truncation would remove, if the copy can take its place. It returns that truncation, or the zero value. It can
+// take a long time, so the caller must not hold role.
+func (c *repairCopy) preserveDiverged() (pendingTruncation, error) {
+	t, pending := c.p.truncationPending(c.follower.Epoch())
 	// A shorter copy could end below the stored recovery point. With the same end, the follower would accept the response to an earlier fetch.
-	if !pending || c.log.LogEnd() <= l.LogEnd() {
-		return AddTail(c.log, l, c.p.stale(), c.ps.clock.Now().UnixMilli())
+	if !pending || c.log.LogEnd() <= t.end {
+		return pendingTruncation{}, nil
 	}
-	from := sharedEnd(c.log, l, to)
-	if l.DeletionNote().Compaction.End > from { // The truncation would have left the log overcompacted (see preservePrefix).
-		from = l.LocalStart()
+	from := sharedEnd(c.log, t.log, t.to)
+	discards := core.CommitmentFrom(from, t.log.HighWatermark())
+	switch {
+	case t.log.DeletionNote().Compaction.End > from: // The truncation would have left the log overcompacted.
+		if from = t.log.LocalStart(); discards != core.Committed {
+			discards = c.overcompactedCommitment()
+		}
+	case c.log.DeletionNote().LateEpochStart >= max(from, 1): // The copy cannot tell where the logs diverge.
+		from = t.log.LocalStart()
 	}
-	return true, c.ps.truncationGuard.preserve(l, from, core.CommitmentFrom(from, l.HighWatermark()))
+	return t, c.ps.truncationGuard.preserve(t.log, from, discards)
 }
 
-// sharedEnd returns the highest offset up to limit below which the leader epochs prove that two logs match, or the later of their start offsets. It can be
-// below the offset of a truncation, because a follower may have to truncate several times.
-func sharedEnd(a, b *storage.Log, limit kafka.Offset) kafka.Offset {
-	shared := max(a.LogStart(), b.LogStart())
-	for _, e := range slices.Concat(a.Outline().Epochs, b.Outline().Epochs, []kafka.EpochStart{{Start: limit}}) {
-		if e.Start <= limit && core.TailFits(core.Position{LastEpoch: a.EpochAt(e.Start - 1)}, b.EpochAt(e.Start-1)) {
+// coverTail reports whether the end of the log is in the copy, or has been set aside by preserveDiverged. The caller must hold role.
+func (c *repairCopy) coverTail(preserved pendingTruncation) (bool, error) {
+	if t, pending := c.p.truncationPending(c.follower.Epoch()); pending && t == preserved {
+		return true, nil
+	}
+	return AddTail(c.log, c.p.Log(), c.p.stale(), c.ps.clock.Now().UnixMilli())
+}
+
+// sharedEnd returns the highest offset up to limit below which the leader epochs prove that a log matches its copy, or else the log's start offset. It can
+// be below the offset of a truncation, because a follower may have to truncate several times.
+func sharedEnd(copied, l *storage.Log, limit kafka.Offset) kafka.Offset {
+	shared := l.LogStart()
+	for _, e := range slices.Concat(copied.Outline().Epochs, l.Outline().Epochs, []kafka.EpochStart{{Start: limit}}) {
+		if e.Start <= limit && core.TailFits(core.Position{LastEpoch: copied.EpochAt(e.Start - 1)}, l.EpochAt(e.Start-1)) {
 			shared = max(shared, e.Start)
 		}
 	}

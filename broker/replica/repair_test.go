@@ -369,43 +369,6 @@ func TestLeaderDropsRepairCopy(t *testing.T) {
 	}
 }
 
-// TestDivergedLogThatCannotBeTruncatedIsReplaced corrupts the batch before the point of divergence.
-func TestDivergedLogThatCannotBeTruncatedIsReplaced(t *testing.T) {
-	t.Run("current high watermark", func(t *testing.T) { replaceDivergedLog(t, 60) })
-	t.Run("high watermark below the corruption", func(t *testing.T) { replaceDivergedLog(t, 0) })
-}
-
-func replaceDivergedLog(t *testing.T, highWatermark kafka.Offset) {
-	w := newPair(t)
-	w.publish(topicConfig("orders", "segment.bytes", "100000"))
-	old := w.replica(t).Log()
-	diverged := batch.AppendData(nil, 60, 0, 1000, [][]byte{[]byte("only here")})
-	if _, err := old.AppendFollower(bytes.Clone(diverged), 1000); err != nil {
-		t.Fatal(err)
-	}
-	w.corruptBeyondRangeRepair(t)
-	w.corruptBatch(t, 55, 8, 0xff, 0xff, 0xff, 0xff)
-	w.publish(elect("orders", 0, other), isr("orders", 0, other, third))
-	q, _ := w.replica(t).nextFetch()
-	if _, err := w.replica(t).applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: 60}}, nil); err == nil {
-		t.Fatal("the corruption did not prevent the truncation")
-	}
-	old.SetHighWatermark(highWatermark)
-	w.leader.mustProduce("orders", 10)
-	w.third(70)
-	w.maybeRepair(t)
-	w.checkLogsMatch(t)
-	guard := w.follower.ps.truncationGuard
-	copies := guard.List()
-	if len(copies) == 0 || guard.Counts().Committed.Copies > 0 {
-		t.Fatalf("got the set-aside copies %+v, want only possibly committed ones", copies)
-	}
-	if data, err := guard.Read(copies[0], 0, 1<<20); err != nil || !bytes.HasSuffix(data, diverged) {
-		t.Errorf("the diverged batch was not set aside: %v", err)
-	}
-	w.sync(t)
-}
-
 // TestTruncatedCopyIsNotSwappedIn checks that a truncated copy is not used until the leader has responded to a fetch from its new end. It may still
 // have records that the leader lacks.
 func TestTruncatedCopyIsNotSwappedIn(t *testing.T) {

@@ -296,12 +296,16 @@ func (c *repairCopy) swap() (bool, error) {
 	if err := c.preservePrefix(); err != nil {
 		return false, err
 	}
+	preserved, err := c.preserveDiverged()
+	if err != nil {
+		return false, err
+	}
 	p.role.Lock()
 	defer p.role.Unlock()
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != c.follower.Epoch() || p.fault() != nil || !dirs.Repairing(p.name) {
 		return false, errLeaderChanged
 	}
-	if covered, err := c.coverTail(); !covered || err != nil {
+	if covered, err := c.coverTail(preserved); !covered || err != nil {
 		return false, err
 	}
 	l, err := dirs.FinishMove(p.name)
@@ -325,11 +329,7 @@ func (c *repairCopy) preservePrefix() error {
 	l := c.p.Log()
 	from, discards, err := ReconcileStarts(c.log, l)
 	if discards == core.Uncommitted && l.DeletionNote().Overcompacted() {
-		// The leader may lack other values than this log does. Apache Kafka and earlier releases would not report that.
-		from, discards = l.LocalStart(), core.PossiblyCommitted
-		if c.log.DeletionNote().Overcompacted() || !c.p.followerIs((*core.Follower).LeaderReportsLosses) {
-			discards = core.Committed
-		}
+		from, discards = l.LocalStart(), c.overcompactedCommitment()
 	}
 	if err != nil || discards == core.Uncommitted {
 		return err
@@ -342,6 +342,15 @@ func (c *repairCopy) preservePrefix() error {
 		c.p.preserved.Store(&preservedPrefix{l, committed})
 	}
 	return err
+}
+
+// overcompactedCommitment classifies the records of an overcompacted log that the copy replaces. The leader may lack other values than that log does.
+// Apache Kafka and earlier releases would not report that.
+func (c *repairCopy) overcompactedCommitment() core.Commitment {
+	if c.log.DeletionNote().Overcompacted() || !c.p.followerIs((*core.Follower).LeaderReportsLosses) {
+		return core.Committed
+	}
+	return core.PossiblyCommitted
 }
 
 // preservedPrefix states that a log's records below end have been set aside.

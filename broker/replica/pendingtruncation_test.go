@@ -1,0 +1,81 @@
+package replica
+
+import (
+	"bytes"
+	"testing"
+
+	"kvorum/broker/replica/core"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
+)
+
+// blockTruncation gives the follower one diverged batch per epoch from offset 60 on, and corrupts an earlier batch. The new leader then requires a truncation
+// of only the last batch, which fails. It returns the diverged batches.
+func blockTruncation(t *testing.T, w *pair, epochs ...kafka.LeaderEpoch) (diverged []byte) {
+	t.Helper()
+	w.publish(topicConfig("orders", "segment.bytes", "100000"))
+	p := w.replica(t)
+	for i, epoch := range epochs {
+		diverged = batch.AppendData(diverged, 60+kafka.Offset(i), epoch, 1000, [][]byte{[]byte("only here")})
+	}
+	if _, err := p.Log().AppendFollower(bytes.Clone(diverged), 1000); err != nil {
+		t.Fatal(err)
+	}
+	w.corruptBeyondRangeRepair(t)
+	w.corruptBatch(t, 55, 8, 0xff, 0xff, 0xff, 0xff)
+	for range epochs {
+		w.publish(elect("orders", 0, other), isr("orders", 0, other, third))
+	}
+	q, _ := p.nextFetch()
+	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: q.Offset - 1}}, nil); err == nil {
+		t.Fatal("the corruption did not prevent the truncation")
+	}
+	guard := w.follower.ps.truncationGuard
+	for _, a := range guard.List() { // Only what the repair sets aside counts.
+		if err := guard.Delete(a); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return diverged
+}
+
+func TestDivergedLogThatCannotBeTruncatedIsReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		highWatermark kafka.Offset
+		epochs        []kafka.LeaderEpoch
+	}{
+		"current high watermark":              {60, []kafka.LeaderEpoch{0}},
+		"high watermark below the corruption": {0, []kafka.LeaderEpoch{0}},
+		"two truncations":                     {60, []kafka.LeaderEpoch{0, 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newPair(t)
+			diverged := blockTruncation(t, w, c.epochs...)
+			w.replica(t).Log().SetHighWatermark(c.highWatermark)
+			w.leader.mustProduce("orders", 10)
+			w.third(70)
+			w.maybeRepair(t)
+			w.checkLogsMatch(t)
+			guard := w.follower.ps.truncationGuard
+			copies := guard.List()
+			if len(copies) != 1 || copies[0].Committed {
+				t.Fatalf("got the set-aside copies %+v, want one that is possibly committed", copies)
+			}
+			if data, err := guard.Read(copies[0], 0, 1<<20); err != nil || !bytes.HasSuffix(data, diverged) {
+				t.Errorf("the diverged batches were not set aside: %v", err)
+			}
+			w.sync(t)
+		})
+	}
+}
+
+func TestDivergedLogIsNotReplacedByACopyWithTheSameEnd(t *testing.T) {
+	w := newPair(t)
+	blockTruncation(t, w, 0)
+	old := w.replica(t).Log()
+	w.leader.mustProduce("orders", 1)
+	w.third(61)
+	if w.maybeRepair(t); w.replica(t).Log() != old {
+		t.Error("the log was replaced, although the follower would apply the response to an earlier fetch to the copy")
+	}
+}
