@@ -14,6 +14,9 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
+// statusWait is how long a status command with the default timeout waits for a failover (docs/reference/cli.md). A busy machine can take longer.
+const statusWait = 2 * time.Second
+
 // TestCommandsWaitForCoordinatorFailover pauses a node of the reference cluster and immediately runs commands that need its group and transaction
 // coordinators. Until the node is fenced, the other brokers still name it as the coordinator. A killed node would be fenced before the commands start.
 func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
@@ -35,26 +38,31 @@ func TestCommandsWaitForCoordinatorFailover(t *testing.T) {
 
 	compat := " --command-config admin.properties --bootstrap-server " + strings.Join(d.Bootstrap(), ",")
 	// The lists only have to succeed. As in Apache Kafka, a broker omits the groups of a partition until it learns that it leads that partition.
-	commands := map[string]string{
-		"group list":                  "",
-		"group describe " + groups[0]: cluster.Topic,
+	waiting := map[string]string{
 		"group seek " + groups[0] + " --to end --dry-run":                       cluster.Topic,
 		"group delete " + groups[1]:                                             groups[1],
-		"transaction list":                                                      "",
-		"transaction describe " + id:                                            id,
 		"compat kafka-consumer-groups --list" + compat:                          "",
 		"compat kafka-consumer-groups --describe --group " + groups[0] + compat: cluster.Topic,
 		"compat kafka-transactions" + compat + " list":                          "",
 	}
+	status := map[string]string{"group list": "", "group describe " + groups[0]: cluster.Topic, "transaction list": "", "transaction describe " + id: id}
 	victim.Pause()
 	defer victim.Kill()
 	var wg sync.WaitGroup
-	for command, want := range commands {
-		wg.Go(func() {
-			if out, err := d.Run(ctx, "kvorum "+command); err != nil || !strings.Contains(out, want) {
-				t.Errorf("kvorum %s: got %v, want success and %q in:\n%s", command, err, want, out)
-			}
-		})
+	run := func(command, want string, mayGiveUp bool) {
+		began := time.Now()
+		out, err := d.Run(ctx, "kvorum "+command)
+		gaveUp := err != nil && time.Since(began) >= statusWait && strings.Contains(out, fmt.Sprintf("could not reach broker %d", victim.ID))
+		if succeeded := err == nil && strings.Contains(out, want); !succeeded && (!mayGiveUp || !gaveUp) {
+			t.Errorf("kvorum %s: got %v, want success and %q in:\n%s", command, err, want, out)
+		}
+	}
+	for command, want := range waiting {
+		wg.Go(func() { run(command, want, false) })
+	}
+	for command, want := range status {
+		wg.Go(func() { run(command, want, true) })
+		wg.Go(func() { run(command+" --timeout 1m", want, false) })
 	}
 	wg.Wait()
 }
