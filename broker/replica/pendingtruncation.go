@@ -43,15 +43,17 @@ func (c *repairCopy) preserveDiverged() (pendingTruncation, error) {
 	if !pending || c.log.LogEnd() <= t.end {
 		return pendingTruncation{}, nil
 	}
-	from := sharedEnd(c.log, t.log, t.to)
-	discards := core.CommitmentFrom(from, t.log.HighWatermark())
-	switch {
-	case t.log.DeletionNote().Compaction.End > from: // The truncation would have left the log overcompacted.
+	highWatermark := t.log.HighWatermark()
+	if epoch, leads := c.p.LeaderEpoch(); leads || epoch != t.epoch { // The high watermark may already cover the records in question.
+		return pendingTruncation{}, errLeaderChanged
+	}
+	from, discards := core.Divergence{
+		Shared: sharedEnd(c.log, t.log, t.to), TruncateTo: t.to, HighWatermark: highWatermark, LateEpochStart: c.log.DeletionNote().LateEpochStart,
+	}.Tail()
+	if t.log.DeletionNote().Compaction.End > from { // The truncation would have left the log overcompacted.
 		if from = t.log.LocalStart(); discards != core.Committed {
 			discards = c.overcompactedCommitment()
 		}
-	case c.log.DeletionNote().LateEpochStart >= max(from, 1): // The copy cannot tell where the logs diverge.
-		from = t.log.LocalStart()
 	}
 	return t, c.ps.truncationGuard.preserve(t.log, from, discards)
 }

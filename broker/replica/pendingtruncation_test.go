@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"kvorum/broker/replica/core"
@@ -77,5 +78,23 @@ func TestDivergedLogIsNotReplacedByACopyWithTheSameEnd(t *testing.T) {
 	w.third(61)
 	if w.maybeRepair(t); w.replica(t).Log() != old {
 		t.Error("the log was replaced, although the follower would apply the response to an earlier fetch to the copy")
+	}
+}
+
+func TestRepairOfAnElectedReplicaSetsNothingAside(t *testing.T) {
+	w := newPair(t)
+	blockTruncation(t, w, 0)
+	w.leader.mustProduce("orders", 10)
+	w.third(70)
+	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
+	for err == nil && !c.readyToSwap() {
+		_, err = c.fetch(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.publish(elect("orders", 0, self), isr("orders", 0, self))
+	if _, err := c.swap(); !errors.Is(err, errLeaderChanged) || len(w.follower.ps.truncationGuard.List()) > 0 {
+		t.Errorf("got %v and the set-aside copies %+v, want %v and none", err, w.follower.ps.truncationGuard.List(), errLeaderChanged)
 	}
 }
