@@ -160,7 +160,7 @@ func (r *run) scrubDamaged(ctx context.Context) error {
 		if !c.Damaged() {
 			continue
 		}
-		if scrub := c.Run(ctx, "cluster scrub"); scrub.Status != 0 && !scrub.Unsupported() {
+		if scrub := c.Run(ctx, "cluster scrub"); scrub.Status != 0 && !c.Site.Predates(scrub) {
 			return scrub.Err()
 		}
 		if err := steps.Converge(ctx, c); err != nil {

@@ -163,7 +163,7 @@ func (g *group) checkPromoted(ctx context.Context, promoted *site.Cluster) {
 	var stale error
 	err := site.RetryFor(ctx, time.Until(at.Add(age.Week*3/4)), func(ctx context.Context) error {
 		stored, err := g.fetch(ctx, client)
-		if stale = nil; err == nil {
+		if err == nil { // The deadline can interrupt the last attempt.
 			stale = stored.reach(committed)
 		}
 		return errors.Join(err, stale)

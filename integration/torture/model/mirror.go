@@ -21,7 +21,7 @@ func (p *Partition) FailOver(to RecoveryPoint) {
 	interrupted := map[*Transaction]*Transaction{}
 	for _, w := range p.byID {
 		// The source may have compacted a record before it was mirrored, in favor of a record that is now lost.
-		w.maybeUnmirrored = w.maybeUnmirrored || p.topic.tombstones > 0 && (to.Suspect || p.superseded(w))
+		w.maybeUnmirrored = w.maybeUnmirrored || p.topic.tombstones > 0 && (to.Suspect && w.tombstone || p.superseded(w))
 		if w.transaction != nil && (w.offset == unknownOffset || w.offset >= to.Stable) && (w.outcome() == committed || w.outcome() == undecided) {
 			interrupted[w.transaction] = &Transaction{model: p.model, outcome: undecided}
 		}

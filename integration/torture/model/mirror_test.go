@@ -22,6 +22,11 @@ func TestFailover(t *testing.T) {
 		{"compacted only on the old source", Lost, func(s *story) { r, _ := overwrite(s, afterFirst, "2"); s.read(0, r); s.read(0) }},
 		{"missed tombstone", Revived, func(s *story) { r, _ := overwrite(s, RecoveryPoint{End: 2}, ""); s.read(0, r) }},
 		{"reported as suspect", "", func(s *story) { r, _ := overwrite(s, RecoveryPoint{End: 2, Suspect: true}, ""); s.read(0, r) }},
+		{"last value lost while suspect", Lost, func(s *story) {
+			s.write("a", "1")
+			s.FailOver(RecoveryPoint{End: 1, Stable: 1, Suspect: true})
+			s.read(0)
+		}},
 		{"reported as aborted", "", func(s *story) { commit(s); s.FailOver(RecoveryPoint{End: 1}); s.read(0) }},
 		{"silently aborted", Lost, func(s *story) { commit(s); s.FailOver(afterFirst); s.read(0) }},
 	})

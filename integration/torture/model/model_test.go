@@ -130,6 +130,7 @@ func TestCompaction(t *testing.T) {
 		{"superseded by an aborted record", Lost, func(s *story) { s.write("a", "1"); s.writeIn(s.model.Begin(), "a", "2"); s.read(0) }},
 		{"perhaps superseded", "", func(s *story) { s.write("a", "1"); s.send(2, "a", "2", nil); s.read(0, s.write("b", "3")) }},
 		{"superseded by a lost request", Lost, func(s *story) { s.write("a", "1"); s.send(1, "a", "2", nil); s.wait(); s.read(0, s.write("b", "3")) }},
+		{"superseded by an earlier request", Lost, func(s *story) { s.send(0, "a", "1", nil); s.write("a", "2"); s.read(0) }},
 		{"old tombstone", "", func(s *story) { s.write("a", "1"); s.write("a", ""); s.wait(); s.read(0) }},
 		{"recent tombstone", Lost, func(s *story) { s.write("a", "1"); s.write("a", ""); s.read(0) }},
 		{"missed tombstone", Revived, func(s *story) { r := s.write("a", "1"); s.write("a", ""); s.wait(); s.read(0, r) }},

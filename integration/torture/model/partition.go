@@ -125,6 +125,7 @@ func (p *Partition) compactable(w *write, now time.Time) bool {
 // superseded reports whether the log may have a later, committed record with the same key.
 func (p *Partition) superseded(w *write) bool {
 	return slices.ContainsFunc(p.byKey[w.key], func(other *write) bool {
-		return (other.offset == unknownOffset && !other.unseen || other.offset > w.offset) && (other.outcome() == committed || other.outcome() == undecided)
+		mayFollow := other.offset == unknownOffset && !other.unseen && (other.producer != w.producer || other.id >= w.id)
+		return (mayFollow || other.offset > w.offset) && (other.outcome() == committed || other.outcome() == undecided)
 	})
 }

@@ -104,6 +104,11 @@ func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.P
 			}
 			p.Audit(scan, time.Now())
 			err = p.CheckStart(log.Start, time.Now())
+			// Only damage explains a missing prefix. Otherwise, the retries would wait until its records have expired.
+			if wrong, ok := errors.AsType[*model.StartError](err); ok && wrong.Check == model.Lost && !a.cluster.Damaged() {
+				a.cluster.Site.Timeline.Fail(model.Lost, "%v: %s: %v", p, scan.Reader, err)
+				err = nil
+			}
 			passed[r.Broker] = err == nil
 			return err
 		})
@@ -117,14 +122,18 @@ func (a replicaAudit) againstEachOther(ctx context.Context, topic string, partit
 			logs[r.Broker], err = r.Read(ctx, 0)
 			return err
 		})
-		return cmp.Or(err, compareLogs(logs))
+		return cmp.Or(err, compareLogs(logs, slices.Contains(onlyCompacted, topic)))
 	})
 }
 
 var errDiverged = errors.New("the replicas differ")
 
-// compareLogs allows a replica to lack only tombstones and superseded records, because the replicas compact independently.
-func compareLogs(logs map[int32]Log) error {
+// onlyCompacted lists the internal topics whose log start offset never passes the last value of a key.
+var onlyCompacted = []string{"__consumer_offsets", "__transaction_state"}
+
+// compareLogs allows a replica to lack only superseded records, and tombstones along with their keys, because the replicas compact independently. Unless
+// fromZero is set, it may also lack the records before its log start offset.
+func compareLogs(logs map[int32]Log, fromZero bool) error {
 	all, latest := map[int64]*kgo.Record{}, map[string]int64{}
 	for _, log := range logs {
 		for _, r := range log.Records {
@@ -132,16 +141,18 @@ func compareLogs(logs map[int32]Log) error {
 		}
 	}
 	for broker, log := range logs {
-		missing := maps.Clone(all)
+		missing, own := maps.Clone(all), map[string]*kgo.Record{}
 		for _, r := range log.Records {
 			if other := all[r.Offset]; !slices.Equal(other.Key, r.Key) || !slices.Equal(other.Value, r.Value) {
 				return fmt.Errorf("%w: broker %d has another record at offset %d", errDiverged, broker, r.Offset)
 			}
 			delete(missing, r.Offset)
+			own[string(r.Key)] = r
 		}
 		for at, r := range missing {
-			if at >= int64(log.Start) && at < int64(log.End) && r.Value != nil && (r.Key == nil || latest[string(r.Key)] == at) {
-				return fmt.Errorf("%w: broker %d lacks offset %d, the last value of the key %.60q", errDiverged, broker, at, r.Key)
+			expected := (fromZero || at >= int64(log.Start)) && at < int64(log.End) && (r.Key == nil || latest[string(r.Key)] == at)
+			if earlier := own[string(r.Key)]; expected && (r.Value != nil || earlier != nil && earlier.Value != nil) {
+				return fmt.Errorf("%w: broker %d lacks offset %d, the last record of the key %.60q", errDiverged, broker, at, r.Key)
 			}
 		}
 	}

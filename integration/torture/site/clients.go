@@ -61,6 +61,7 @@ func (c *Cluster) NewClientAs(login sasl.Mechanism, options ...kgo.Opt) *kgo.Cli
 		kgo.SeedBrokers(c.Bootstrap()...), kgo.SASL(login), kgo.DialTLSConfig(&tls.Config{RootCAs: c.credentials.authority, MinVersion: tls.VersionTLS12}),
 		kgo.DialTimeout(2 * time.Second), kgo.RequestTimeoutOverhead(3 * time.Second), kgo.ProduceRequestTimeout(3 * time.Second),
 		kgo.MetadataMinAge(500 * time.Millisecond), kgo.MetadataMaxAge(5 * time.Second),
+		kgo.DisableFetchCRCValidation(), // The model must see any damage that reaches a consumer.
 	}, options...)...)
 	c.Site.Must(err)
 	return client

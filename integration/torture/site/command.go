@@ -47,6 +47,9 @@ func (r Result) Unsupported() bool {
 	return strings.Contains(r.Stderr, "unknown command") || strings.Contains(r.Stderr, "unknown flag")
 }
 
+// Predates reports whether a command has failed because the binary is a release that lacks it. The working tree must have every command.
+func (s *Site) Predates(r Result) bool { return r.Unsupported() && !HasHooks(s.Binary) }
+
 // MayRecur reports whether a request of the command may still wait in a node and take effect later. That needs a failure or a timeout.
 func (r Result) MayRecur() bool { return r.Status != 0 || r.Took > 2*time.Second }
 

@@ -104,7 +104,7 @@ func (s step) recoverFrom(ctx context.Context, d disaster) error {
 
 func releaseHolds(ctx context.Context, c *site.Cluster, force bool) error {
 	return site.Retry(ctx, func() error {
-		if result := c.Run(ctx, "topic retention-hold release --all --force=%t --yes", force); !result.Unsupported() {
+		if result := c.Run(ctx, "topic retention-hold release --all --force=%t --yes", force); !c.Site.Predates(result) {
 			return result.Err()
 		}
 		return nil
@@ -217,20 +217,23 @@ func (s step) recoveredTopics(ctx context.Context) (kadm.TopicDetails, error) {
 // adopt starts the clients of a topic again, after adopting it if the recovered metadata lacks it.
 func (s step) adopt(ctx context.Context, t *workload.Topic) error {
 	// A partition without records may have no log from which the recovery could know it.
-	if slices.ContainsFunc(t.Model.Partitions(), func(p *model.Partition) bool { return p.End() == 0 }) {
-		return s.createDisposable(ctx, s.newTopicName())
-	}
+	partitions := t.Model.Partitions()
+	mayLackLog := slices.ContainsFunc(partitions, func(p *model.Partition) bool { return p.End() == 0 })
 	return site.Retry(ctx, func() error {
 		topics, err := s.recoveredTopics(ctx)
 		if err != nil {
 			return err
 		}
-		if topics[t.Name].ID == kadm.TopicID(t.ID) {
+		recovered := topics[t.Name].ID == kadm.TopicID(t.ID)
+		if mayLackLog && (!recovered || len(topics[t.Name].Partitions) < len(partitions)) {
+			return s.createDisposable(ctx, s.newTopicName())
+		}
+		if recovered {
 			s.Topics.Add(t)
 			return nil
 		}
 		result := s.Main.Run(ctx, "topic adopt --replace=%t --replicas 3 --yes -- %v", topics.Has(t.Name), t.ID)
-		if t.RequestsInFlight = true; result.Unsupported() {
+		if t.RequestsInFlight = true; s.Predates(result) {
 			return s.createDisposable(ctx, s.newTopicName())
 		}
 		return cmp.Or(result.Err(), fmt.Errorf("the adopted topic %s is not listed", t.Name))

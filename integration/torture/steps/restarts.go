@@ -174,7 +174,7 @@ func (s step) checkDowngrade(ctx context.Context) (result site.Result, err error
 	out, err := exec.Command(s.Previous, "version", "-o", "json").Output()
 	s.Must(cmp.Or(err, json.Unmarshal(out, &previous)))
 	err = site.Retry(ctx, func() error {
-		if result = s.Main.Run(ctx, "cluster features check-downgrade %s", previous.Version); result.Status == unsafeDowngrade || result.Unsupported() {
+		if result = s.Main.Run(ctx, "cluster features check-downgrade %s", previous.Version); result.Status == unsafeDowngrade || s.Predates(result) {
 			return nil
 		}
 		return result.Err()
@@ -184,7 +184,7 @@ func (s step) checkDowngrade(ctx context.Context) (result site.Result, err error
 
 // judgeRefusal requires that check-downgrade has predicted the outcome, unless another step has changed the features in use since.
 func (s step) judgeRefusal(ctx context.Context, before site.Result, refused bool) error {
-	if before.Unsupported() || refused == (before.Status == unsafeDowngrade) {
+	if s.Predates(before) || refused == (before.Status == unsafeDowngrade) {
 		return nil
 	}
 	if after, err := s.checkDowngrade(ctx); err != nil || after.Status != before.Status {

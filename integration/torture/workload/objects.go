@@ -28,6 +28,8 @@ type objects struct {
 	// mu is held during each change and each audit.
 	mu        sync.Mutex
 	lifetimes model.Lifetimes
+	// verified is lifetimes as of the last audit of the metadata. Every copy from which a quorum is recovered is later.
+	verified model.Lifetimes
 }
 
 func newObjects(ts *Topics) *objects {
@@ -84,7 +86,7 @@ func (o *objects) compare(ctx context.Context, what string, list func(context.Co
 // compareMetadata compares the listing of each broker.
 func (o *objects) compareMetadata(ctx context.Context, what string, list func(context.Context, kmsg.Requestor) (map[string]bool, error)) {
 	if o.cluster.MetadataReverted.Load() {
-		clear(o.lifetimes)
+		maps.DeleteFunc(o.lifetimes, func(name string, l model.Lifetime) bool { return o.verified[name] != l })
 	}
 	client := o.cluster.NewClient()
 	defer client.Close()
@@ -93,5 +95,6 @@ func (o *objects) compareMetadata(ctx context.Context, what string, list func(co
 			return list(ctx, client.Broker(int(n.ID)))
 		})
 	}
+	o.verified = maps.Clone(o.lifetimes)
 	o.cluster.Site.Timeline.Note("audit", "%d %s", len(o.lifetimes), what)
 }

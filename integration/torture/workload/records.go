@@ -84,7 +84,9 @@ func (s sender) send(ctx context.Context, t *Topic, p *model.Partition, done fun
 		Topic: t.Name, Partition: p.Index, Key: []byte(key), Value: record.Value, Timestamp: record.Timestamp,
 		Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, id)}},
 	}, func(sent *kgo.Record, err error) {
-		if err == nil && sent.Offset >= 0 { // The response to a duplicate can lack the offset.
+		if err == nil && sent.Offset < 0 {
+			t.Cluster.Site.Timeline.Fail(model.Lost, "%v: record %d was acknowledged without an offset", p, id)
+		} else if err == nil {
 			p.Acknowledged(id, model.Offset(sent.Offset))
 		}
 		done(err)
