@@ -5,6 +5,7 @@ package steps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -88,7 +89,17 @@ func (s step) fillBroker(ctx context.Context, n *site.Node) error {
 	if err != nil || s.Main.Layout.Balancer {
 		return err
 	}
-	return s.Main.Persist(ctx, "partitions balance --by %s --throttle 50MB", plan.Pick(s.rand, "replicas", "bytes", "goals"))
+	by := plan.Pick(s.rand, "replicas", "bytes", "goals")
+	return site.Retry(ctx, func() error { return s.balance(ctx, "--by "+by) })
+}
+
+// balance follows the manual if the command fails or is killed, because its reassignments continue and keep their throttle.
+func (s step) balance(ctx context.Context, flags string) error {
+	err := s.Main.Run(ctx, "partitions balance %s --throttle 50MB", flags).Err()
+	if err != nil {
+		return errors.Join(err, s.Main.Persist(ctx, "partitions wait"))
+	}
+	return nil
 }
 
 // removable spares the first broker and the first controller, which running clients, mirrors and nodes have among their bootstrap servers.
@@ -115,7 +126,7 @@ func (s step) removeBroker(ctx context.Context) error {
 	return site.Retry(ctx, func() error {
 		start()
 		start = func() {}
-		if err := s.Main.Run(ctx, "partitions balance --without %d --throttle 50MB", n.ID).Err(); err != nil {
+		if err := s.balance(ctx, fmt.Sprint("--without ", n.ID)); err != nil {
 			return err
 		}
 		start = n.Stop(syscall.SIGTERM)
