@@ -50,6 +50,16 @@ type result struct {
 	Took       time.Duration
 }
 
+// omitted returns the kinds of steps about which the run proves nothing.
+func (r result) omitted() (names []string) {
+	for _, k := range steps.Kinds() {
+		if r.Performed[k.Name] == 0 {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
 // TestTorture runs a stored plan, or the plan of a seed for a given time. It needs the machine to itself, so it has its own stage in .ci/run.
 func TestTorture(t *testing.T) {
 	testtier.Soak(t, "KVORUM_TORTURE_PLAN", "KVORUM_TORTURE_TIME")
@@ -62,6 +72,7 @@ func TestTorture(t *testing.T) {
 	j := jobFromEnvironment(t)
 	found, dir := j.run(t)
 	t.Logf("seed %d ran for %v, and performed these steps: %v", j.Plan.Seed, found.Took.Round(time.Second), found.Performed)
+	t.Logf("it did not perform these steps: %s", strings.Join(found.omitted(), ", "))
 	for _, v := range found.Violations {
 		t.Error(v)
 	}
@@ -74,8 +85,10 @@ func TestTorture(t *testing.T) {
 	}
 }
 
+// jobFromEnvironment reads the plan first, so that a mistake in it does not wait for a build.
 func jobFromEnvironment(t *testing.T) job {
 	j := job{Binary: os.Getenv("KVORUM_TORTURE_BINARY"), Previous: os.Getenv("KVORUM_TORTURE_PREVIOUS")}
+	j.Plan, j.Limit = planFromEnvironment(t)
 	if j.Binary == "" {
 		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, lastRelease)
 	}
@@ -84,9 +97,12 @@ func jobFromEnvironment(t *testing.T) job {
 			t.Fatalf("cannot run the kvorum binary %s: %v", binary, err)
 		}
 	}
+	return j
+}
+
+func planFromEnvironment(t *testing.T) (_ plan.Plan, limit time.Duration) {
 	if path := os.Getenv("KVORUM_TORTURE_PLAN"); path != "" {
-		j.Plan = readJSON[plan.Plan](t, path)
-		return j
+		return readJSON[plan.Plan](t, path), 0
 	}
 	text := cmp.Or(os.Getenv("KVORUM_TORTURE_TIME"), "3m")
 	limit, err := time.ParseDuration(text)
@@ -94,8 +110,7 @@ func jobFromEnvironment(t *testing.T) job {
 		t.Fatalf("invalid time %q: use a duration such as 20m", text)
 	}
 	seed, _ := testseeds.Range(t, 1)
-	j.Plan, j.Limit = plan.Generate(seed, 2*limit, selectedKinds(t)), limit // Rounds can be quicker than the generator expects.
-	return j
+	return plan.Generate(seed, 2*limit, selectedKinds(t)), limit // Rounds can be quicker than the generator expects.
 }
 
 func selectedKinds(t *testing.T) []plan.Kind {

@@ -69,6 +69,9 @@ func (s step) elect(ctx context.Context) error {
 }
 
 func (s step) moveToOtherDisk(ctx context.Context) error {
+	if s.node.Roles == site.Controller {
+		s.node = plan.Pick(s.rand, s.node.Cluster.Brokers()...)
+	}
 	client := s.node.Cluster.NewClient()
 	defer client.Close()
 	admin := kadm.NewClient(client)

@@ -110,6 +110,8 @@ func (sys *System) Perform(ctx context.Context, planned plan.Step, node *site.No
 	}
 	if err != nil && (!errors.Is(err, errSkipped) || ctx.Err() != nil && errors.Is(err, errRejected)) {
 		sys.Timeline.Fail(Failed, "%s: %v", planned.Kind, err)
+	} else if err != nil {
+		s.note("is skipped")
 	}
 	return err == nil
 }
