@@ -14,7 +14,7 @@ import (
 type pendingTruncation struct {
 	log   *storage.Log
 	epoch kafka.LeaderEpoch
-	// The truncation would remove the records from to up to end.
+	// to is the offset of the truncation, and end the log end offset.
 	to, end kafka.Offset
 }
 
@@ -47,9 +47,8 @@ func (c *repairCopy) preserveDiverged() (pendingTruncation, error) {
 	if epoch, leads := c.p.LeaderEpoch(); leads || epoch != t.epoch { // The high watermark may already cover the records in question.
 		return pendingTruncation{}, errLeaderChanged
 	}
-	from, discards := core.Divergence{
-		Shared: sharedEnd(c.log, t.log, t.to), TruncateTo: t.to, HighWatermark: highWatermark, LateEpochStart: c.log.DeletionNote().LateEpochStart,
-	}.Tail()
+	from := core.DivergedFrom(sharedEnd(c.log, t.log, t.to), highWatermark, c.log.DeletionNote().LateEpochStart)
+	discards := core.CommitmentFrom(from, highWatermark)
 	if t.log.DeletionNote().Compaction.End > from { // The truncation would have left the log overcompacted.
 		if from = t.log.LocalStart(); discards != core.Committed {
 			discards = c.overcompactedCommitment()

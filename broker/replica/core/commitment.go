@@ -33,22 +33,17 @@ func CommitmentFrom(offset, highWatermark kafka.Offset) Commitment {
 	}
 }
 
-// Divergence compares a log that cannot be truncated with the repair copy that replaces it.
-type Divergence struct {
-	// Shared is the offset below which the leader epochs of the two logs match. TruncateTo is the first truncation that the leader has required.
-	Shared, TruncateTo kafka.Offset
-	// HighWatermark belongs to the log, and LateEpochStart to the copy (see deletion.State).
-	HighWatermark, LateEpochStart kafka.Offset
-}
-
-// Tail returns the offset from which the log must be set aside, and the classification of those records.
-func (d Divergence) Tail() (kafka.Offset, Commitment) {
-	if d.LateEpochStart < max(d.Shared, 1) {
-		return d.Shared, CommitmentFrom(d.Shared, d.HighWatermark)
+// DivergedFrom returns the offset from which a log must be set aside if a repair copy takes the place of its truncation. The leader epochs of the two logs
+// match below shared. lateEpochStart belongs to the copy (see deletion.State).
+func DivergedFrom(shared, highWatermark, lateEpochStart kafka.Offset) kafka.Offset {
+	switch {
+	case lateEpochStart < max(shared, 1):
+		return shared
+	case shared < highWatermark: // Committed records may have forked, and compaction may have hidden an earlier start of the fork.
+		return 0
+	default: // The epochs can match beyond the divergence, so only the committed records are known to be shared.
+		return highWatermark
 	}
-	// Compaction has removed the start of an epoch, so Shared can be too high or too low. As for any follower, only the high watermark then shows what
-	// is shared, and only the leader's response shows that committed records have diverged.
-	return min(d.Shared, d.HighWatermark), CommitmentFrom(d.TruncateTo, d.HighWatermark)
 }
 
 // commitment classifies the records that a follower's truncation to an offset removes.

@@ -50,21 +50,17 @@ func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
 	}
 }
 
-func TestDivergedTail(t *testing.T) {
-	for name, c := range map[string]struct {
-		Divergence
-		from kafka.Offset
-		want Commitment
-	}{
-		"above the high watermark":       {Divergence{Shared: 55, TruncateTo: 60, HighWatermark: 50}, 55, PossiblyCommitted},
-		"below the high watermark":       {Divergence{Shared: 45, TruncateTo: 60, HighWatermark: 50}, 45, Committed},
-		"earlier late epoch start":       {Divergence{Shared: 55, TruncateTo: 60, HighWatermark: 50, LateEpochStart: 20}, 55, PossiblyCommitted},
-		"start of an epoch is compacted": {Divergence{Shared: 60, TruncateTo: 60, HighWatermark: 50, LateEpochStart: 62}, 50, PossiblyCommitted},
-		"whole epoch is compacted":       {Divergence{Shared: 50, TruncateTo: 60, HighWatermark: 60, LateEpochStart: 60}, 50, PossiblyCommitted},
-		"leader lacks committed records": {Divergence{Shared: 50, TruncateTo: 55, HighWatermark: 60, LateEpochStart: 60}, 50, Committed},
+func TestDivergedFrom(t *testing.T) {
+	const highWatermark = 50
+	for name, c := range map[string]struct{ shared, lateEpochStart, want kafka.Offset }{
+		"above the high watermark":       {shared: 55, want: 55},
+		"below the high watermark":       {shared: 45, want: 45},
+		"earlier late epoch start":       {shared: 55, lateEpochStart: 20, want: 55},
+		"start of an epoch is compacted": {shared: 60, lateEpochStart: 62, want: highWatermark},
+		"start of a fork is compacted":   {shared: 45, lateEpochStart: 45, want: 0},
 	} {
-		if from, got := c.Tail(); from != c.from || got != c.want {
-			t.Errorf("%s: got offset %d and %v, want %d and %v", name, from, got, c.from, c.want)
+		if got := DivergedFrom(c.shared, highWatermark, c.lateEpochStart); got != c.want {
+			t.Errorf("%s: got offset %d, want %d", name, got, c.want)
 		}
 	}
 }
