@@ -47,12 +47,14 @@ func (c *repairCopy) preserveDiverged() (pendingTruncation, error) {
 	if epoch, leads := c.p.LeaderEpoch(); leads || epoch != t.epoch { // The high watermark may already cover the records in question.
 		return pendingTruncation{}, errLeaderChanged
 	}
-	from := core.DivergedFrom(sharedEnd(c.log, t.log, t.to), highWatermark, c.log.DeletionNote().LateEpochStart)
+	from := sharedEnd(c.log, t.log, t.to)
 	discards := core.CommitmentFrom(from, highWatermark)
 	if t.log.DeletionNote().Compaction.End > from { // The truncation would have left the log overcompacted.
 		if from = t.log.LocalStart(); discards != core.Committed {
 			discards = c.overcompactedCommitment()
 		}
+	} else if c.mayHideDivergence(from) { // This is usual after an outage in a compacted topic, so it raises no alarm by itself.
+		from = t.log.LocalStart()
 	}
 	return t, c.ps.truncationGuard.preserve(t.log, from, discards)
 }
@@ -62,10 +64,20 @@ func (c *repairCopy) coverTail(preserved pendingTruncation) (bool, error) {
 	if t, pending := c.p.truncationPending(c.follower.Epoch()); pending && t == preserved {
 		return true, nil
 	}
-	return AddTail(c.log, c.p.Log(), c.p.stale(), c.ps.clock.Now().UnixMilli())
+	l := c.p.Log()
+	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && c.mayHideDivergence(end) && !c.p.followerIs((*core.Follower).Matched) {
+		return false, nil // The fetcher will compare the log with the leader's.
+	}
+	return AddTail(c.log, l, c.p.stale(), c.ps.clock.Now().UnixMilli())
 }
 
-// sharedEnd returns the highest offset up to limit below which the leader epochs prove that a log matches its copy, or else the log's start offset. It can
+// mayHideDivergence reports whether a log can differ from the copy below an offset although their leader epochs match. Compaction can remove the first records
+// of an epoch, and the copy then attributes their offsets to the previous epoch.
+func (c *repairCopy) mayHideDivergence(end kafka.Offset) bool {
+	return c.log.DeletionNote().LateEpochStart >= max(end, 1)
+}
+
+// sharedEnd returns the highest offset up to limit below which the leader epochs of a log match those of its copy, or else the log's start offset. It can
 // be below the offset of a truncation, because a follower may have to truncate several times.
 func sharedEnd(copied, l *storage.Log, limit kafka.Offset) kafka.Offset {
 	shared := l.LogStart()

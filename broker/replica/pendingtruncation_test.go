@@ -40,6 +40,19 @@ func blockTruncation(t *testing.T, w *pair, epochs ...kafka.LeaderEpoch) (diverg
 	return diverged
 }
 
+// completeCopy returns a repair copy that is ready for its swap.
+func completeCopy(t *testing.T, w *pair) *repairCopy {
+	t.Helper()
+	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
+	for err == nil && !c.readyToSwap() {
+		_, err = c.fetch(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
 func TestDivergedLogThatCannotBeTruncatedIsReplaced(t *testing.T) {
 	for name, c := range map[string]struct {
 		highWatermark kafka.Offset
@@ -70,6 +83,54 @@ func TestDivergedLogThatCannotBeTruncatedIsReplaced(t *testing.T) {
 	}
 }
 
+// commitAfterGap gives the leader a log in which compaction has removed the first records of its epoch.
+func commitAfterGap(t *testing.T, w *pair) {
+	t.Helper()
+	l := w.leader.ps.known(tp("orders", 0)).Log()
+	if _, err := l.AppendFollower(batch.AppendData(nil, 69, l.LatestEpoch(), 1000, [][]byte{[]byte("retained")}), 1000); err != nil {
+		t.Fatal(err)
+	}
+	w.leader.mustProduce("orders", 10)
+	w.third(80)
+}
+
+func TestCopyThatMayHideAForkSetsTheWholeLogAside(t *testing.T) {
+	w := newPair(t)
+	blockTruncation(t, w, 0)
+	old := w.replica(t).Log()
+	size := old.Size()
+	commitAfterGap(t, w)
+	if w.maybeRepair(t); w.replica(t).Log() == old {
+		t.Fatal("the log was not replaced")
+	}
+	guard := w.follower.ps.truncationGuard
+	copies := guard.List()
+	if len(copies) != 1 || copies[0].Committed {
+		t.Fatalf("got the set-aside copies %+v, want one that is possibly committed", copies)
+	}
+	if data, err := guard.Read(copies[0], 0, 1<<20); err != nil || int64(len(data)) != size {
+		t.Errorf("%d of %d bytes were set aside: %v", len(data), size, err)
+	}
+}
+
+func TestCopyThatMayHideADivergenceWaitsForTheFetcher(t *testing.T) {
+	w := newPair(t)
+	w.corruptBeyondRangeRepair(t)
+	w.publish(elect("orders", 0, other), isr("orders", 0, other, third))
+	commitAfterGap(t, w)
+	p, c := w.replica(t), completeCopy(t, w)
+	if swapped, err := c.swap(); swapped || err != nil {
+		t.Fatalf("got %t and %v before the leader has seen the log, want no swap and no error", swapped, err)
+	}
+	q, _ := p.nextFetch()
+	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: 80, Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if swapped, err := c.swap(); !swapped || err != nil {
+		t.Errorf("got %t and %v after the leader has accepted the log, want a swap", swapped, err)
+	}
+}
+
 func TestDivergedLogIsNotReplacedByACopyWithTheSameEnd(t *testing.T) {
 	w := newPair(t)
 	blockTruncation(t, w, 0)
@@ -86,13 +147,7 @@ func TestRepairOfAnElectedReplicaSetsNothingAside(t *testing.T) {
 	blockTruncation(t, w, 0)
 	w.leader.mustProduce("orders", 10)
 	w.third(70)
-	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
-	for err == nil && !c.readyToSwap() {
-		_, err = c.fetch(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := completeCopy(t, w)
 	w.publish(elect("orders", 0, self), isr("orders", 0, self))
 	if _, err := c.swap(); !errors.Is(err, errLeaderChanged) || len(w.follower.ps.truncationGuard.List()) > 0 {
 		t.Errorf("got %v and the set-aside copies %+v, want %v and none", err, w.follower.ps.truncationGuard.List(), errLeaderChanged)

@@ -293,7 +293,7 @@ func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Repa
 		}
 		ps.paceMoves(ctx, n, nil)
 	}
-	return fmt.Errorf("the repair copy of %s has all committed records, but the local log extends beyond them", p.name)
+	return fmt.Errorf("the repair copy of %s has all committed records, but the local log extends beyond them or may have diverged", p.name)
 }
 
 // maxSwapAttempts is the number of swap attempts before the goroutine moves on to other replicas. Each attempt follows a fetch, which waits for new

@@ -33,19 +33,6 @@ func CommitmentFrom(offset, highWatermark kafka.Offset) Commitment {
 	}
 }
 
-// DivergedFrom returns the offset from which a log must be set aside if a repair copy takes the place of its truncation. The leader epochs of the two logs
-// match below shared. lateEpochStart belongs to the copy (see deletion.State).
-func DivergedFrom(shared, highWatermark, lateEpochStart kafka.Offset) kafka.Offset {
-	switch {
-	case lateEpochStart < max(shared, 1):
-		return shared
-	case shared < highWatermark: // Committed records may have forked, and compaction may have hidden an earlier start of the fork.
-		return 0
-	default: // The epochs can match beyond the divergence, so only the committed records are known to be shared.
-		return highWatermark
-	}
-}
-
 // commitment classifies the records that a follower's truncation to an offset removes.
 //
 // A clean election does not prove them uncommitted. The follower's image and the leader's response may both be outdated, and a later leader that never

@@ -49,18 +49,3 @@ func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
 		}
 	}
 }
-
-func TestDivergedFrom(t *testing.T) {
-	const highWatermark = 50
-	for name, c := range map[string]struct{ shared, lateEpochStart, want kafka.Offset }{
-		"above the high watermark":       {shared: 55, want: 55},
-		"below the high watermark":       {shared: 45, want: 45},
-		"earlier late epoch start":       {shared: 55, lateEpochStart: 20, want: 55},
-		"start of an epoch is compacted": {shared: 60, lateEpochStart: 62, want: highWatermark},
-		"start of a fork is compacted":   {shared: 45, lateEpochStart: 45, want: 0},
-	} {
-		if got := DivergedFrom(c.shared, highWatermark, c.lateEpochStart); got != c.want {
-			t.Errorf("%s: got offset %d, want %d", name, got, c.want)
-		}
-	}
-}

@@ -49,6 +49,9 @@ func (f *Follower) Elected(epoch kafka.LeaderEpoch) {
 // Stale reports whether the log must be replaced with a copy of the leader's. It does not diverge from the leader's log.
 func (f *Follower) Stale() bool { return f.stale }
 
+// Matched reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own.
+func (f *Follower) Matched() bool { return f.leader.Known() }
+
 // CatchingUp reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own, and has always had a higher high watermark.
 // That leader cannot have added the follower to the ISR.
 func (f *Follower) CatchingUp() bool { return f.leader.Known() && !f.caughtUp }
