@@ -57,7 +57,8 @@ func (g *group) consume(ctx context.Context, _ *rand.Rand) {
 		kgo.SessionTimeout(6*time.Second), kgo.RebalanceTimeout(6*time.Second), kgo.HeartbeatInterval(time.Second),
 	)
 	defer client.Close()
-	for records := range workload.Polls(ctx, client) {
+	for fetches := range workload.Polls(ctx, client) {
+		records := fetches.Records()
 		if len(records) == 0 {
 			continue
 		}

@@ -47,8 +47,8 @@ func (w *Copier) session(ctx context.Context, r *rand.Rand) {
 	if _, _, err := s.client.ProducerID(ctx); err != nil { // This ends the previous session's transaction, whose pending offset blocks the group.
 		return
 	}
-	for records := range Polls(ctx, s.client) {
-		input := slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Partition != 0 })
+	for fetches := range Polls(ctx, s.client) {
+		input := slices.DeleteFunc(fetches.Records(), func(r *kgo.Record) bool { return r.Partition != 0 })
 		if len(input) > 0 && !w.transact(ctx, session, s, input) {
 			return
 		}

@@ -51,13 +51,13 @@ func (p Protocol) options(group string, t *Topic) []kgo.Opt {
 	return options
 }
 
-// Polls yields the fetched records until the context ends. It pauses to save CPU time, unless the consumer lags: a fetch returns only one small segment.
-func Polls(ctx context.Context, client *kgo.Client) iter.Seq[[]*kgo.Record] {
-	return func(yield func([]*kgo.Record) bool) {
+// Polls yields the fetches until the context ends. It pauses to save CPU time, unless the consumer lags: a fetch returns only one small segment.
+func Polls(ctx context.Context, client *kgo.Client) iter.Seq[kgo.Fetches] {
+	return func(yield func(kgo.Fetches) bool) {
 		for ctx.Err() == nil {
-			records := client.PollFetches(ctx).Records()
-			lags := slices.ContainsFunc(records, func(r *kgo.Record) bool { return time.Since(r.Timestamp) > segmentAge })
-			if !yield(records) || !lags && !clock.Sleep(ctx, pollInterval) {
+			fetches := client.PollFetches(ctx)
+			lags := slices.ContainsFunc(fetches.Records(), func(r *kgo.Record) bool { return time.Since(r.Timestamp) > segmentAge })
+			if !yield(fetches) || !lags && !clock.Sleep(ctx, pollInterval) {
 				return
 			}
 		}
@@ -109,8 +109,8 @@ func (w *Group) Run(ctx context.Context) {
 func (w *Group) member(ctx context.Context, r *rand.Rand) {
 	client := w.Topic.Cluster.NewClient(append(w.Protocol.options(w.name(), w.Topic), kgo.BlockRebalanceOnPoll())...)
 	defer client.CloseAllowingRebalance()
-	for records := range Polls(ctx, client) {
-		last, sent := w.received(records), time.Now()
+	for fetches := range Polls(ctx, client) {
+		last, sent := w.received(fetches.Records()), time.Now()
 		if len(last) > 0 && client.CommitRecords(ctx, last...) == nil {
 			w.committed(last, sent, r)
 		}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -157,9 +158,13 @@ func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
 		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	next := map[int32]model.Offset{}
-	for records := range Polls(ctx, client) {
+	for fetches := range Polls(ctx, client) {
+		if t.Disposable && slices.ContainsFunc(fetches, t.isFromNamesake) { // A mirrored topic has another ID in each cluster.
+			t.Cluster.Site.Timeline.Note("consumer", "%s: a broker with outdated metadata has served another topic with that name", t.Name)
+			return
+		}
 		partitions := t.Model.Partitions()
-		for _, r := range records {
+		for _, r := range fetches.Records() {
 			p, record := partitions[r.Partition], RecordOf(r)
 			check(p, reader, record)
 			if from, started := next[r.Partition]; started || fromStart {
@@ -168,6 +173,11 @@ func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
 			next[r.Partition] = record.Offset + 1
 		}
 	}
+}
+
+// isFromNamesake reports whether a fetch has read another topic ID. A broker that has not replayed a deletion still maps the name to the deleted topic.
+func (t *Topic) isFromNamesake(f kgo.Fetch) bool {
+	return slices.ContainsFunc(f.Topics, func(read kgo.FetchTopic) bool { return read.TopicID != [16]byte{} && read.TopicID != t.ID })
 }
 
 // CheckSkipped checks that a consumer was right to receive nothing from one offset up to another, which is exclusive.

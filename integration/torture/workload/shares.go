@@ -76,7 +76,8 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 		kgo.ShareAckCallback(results.add))
 	defer client.Close()
 	name, partitions := fmt.Sprintf("member %d (started at %s)", w.lastMember.Add(1), timeline.Clock(time.Now())), w.topic.Model.Partitions()
-	for records := range Polls(ctx, client) {
+	for fetches := range Polls(ctx, client) {
+		records := fetches.Records()
 		var deliveries []history.Delivery
 		results.take()
 		for _, r := range records {
