@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -96,8 +97,15 @@ func commitAfterGap(t *testing.T, w *pair) {
 
 func TestCopyThatMayHideAForkSetsTheWholeLogAside(t *testing.T) {
 	w := newPair(t)
-	blockTruncation(t, w, 0)
 	old := w.replica(t).Log()
+	// Compaction below the divergence must not raise an alarm.
+	must(t, old.TruncateTo(50))
+	must(t, old.InheritCompaction(deletion.Compaction{End: 55}, deletion.Present, batch.AppendData(nil, 50, 0, 1000, [][]byte{{1}}), 60))
+	w.sync(t)
+	blockTruncation(t, w, 0)
+	if end := old.DeletionNote().Compaction.End; end != 55 {
+		t.Fatalf("the log is compacted up to offset %d, want 55", end)
+	}
 	size := old.Size()
 	commitAfterGap(t, w)
 	if w.maybeRepair(t); w.replica(t).Log() == old {
