@@ -89,6 +89,15 @@ func (r retryFS) ReuseForWrite(from, to string) (dragonboatvfs.File, error) {
 	return r.open(to, func() (dragonboatvfs.File, error) { return r.FS.ReuseForWrite(from, to) })
 }
 
+// Open reports a missing table. Pebble opens tables on demand, also in the background, and panics if one is missing.
+func (r retryFS) Open(name string, options ...dragonboatvfs.OpenOption) (dragonboatvfs.File, error) {
+	f, err := r.FS.Open(name, options...)
+	if errors.Is(err, os.ErrNotExist) && filepath.Ext(name) == ".sst" {
+		return nil, r.hooks.check(err)
+	}
+	return f, err
+}
+
 func (r retryFS) OpenDir(name string) (dragonboatvfs.File, error) {
 	f, err := r.FS.OpenDir(name)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/lni/dragonboat/v4/config"
 	"github.com/lni/dragonboat/v4/raftpb"
 	dragonboatvfs "github.com/lni/vfs"
 
@@ -33,11 +32,8 @@ func TestUnflushedLargeBatchDoesNotHideLaterUpdates(t *testing.T) {
 		}
 	}
 	dir, crashed, files := t.TempDir(), t.TempDir(), stalledFlushFS{dragonboatvfs.Default, make(chan struct{})}
-	cfg := config.NodeHostConfig{NodeHostDir: dir, Expert: config.GetDefaultExpertConfig()}
-	cfg.Expert.FS, cfg.Expert.LogDB = files, config.GetTinyMemLogDBConfig()
-	cfg.Expert.LogDB.Shards, cfg.Expert.Engine.ExecShards = 1, 1
 	check(os.WriteFile(filepath.Join(dir, FlagFile), flagSum(nil), 0o600))
-	db, err := LogDB(Hooks{Wait: func() {}, Synced: func() {}}).Create(cfg, nil, []string{filepath.Join(dir, "host", "00000000000000000001")}, nil)
+	db, err := openSmallLog(dir, files, nil)
 	check(err)
 	defer db.Close()
 	defer close(files.resume)
