@@ -122,6 +122,7 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	h.transport = transport.New(transport.Config{
 		ClusterID: cfg.ClusterID, Self: h.self, Address: own.RaftAddress, Addresses: h.addresses, TLS: cfg.TLS, Renewed: cfg.Renewed,
 		Heartbeat: cfg.Timing.heartbeatInterval(), StallTimeout: cfg.stallTimeout, Logger: cfg.Logger,
+		BeforeSnapshot: func() { h.machine.keepSnapshotDir() },
 	}, handler{h})
 	h.elig = &eligibility{}
 	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
@@ -307,6 +308,7 @@ func (h *Host) run() (err error) {
 
 // serve connects the network and the state machine to Raft, and starts the goroutines that Close stops.
 func (h *Host) serve() {
+	h.machine.keepSnapshotDir = unstable.SnapshotDirKeeper(h.cfg.raftDir(), h.id)
 	h.transport.Open()
 	ctx, stop := context.WithCancel(context.Background())
 	h.stop = stop

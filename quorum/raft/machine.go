@@ -45,6 +45,9 @@ type machine struct {
 	// maySend reports whether a checkpoint is intact. It may be nil.
 	maySend func(path string) bool
 
+	// keepSnapshotDir recreates dragonboat's snapshot directory if it was deleted. It may be nil.
+	keepSnapshotDir func()
+
 	state atomic.Pointer[State]
 	// applied is the Raft index of the last applied command. Unlike the store's applied index, it can be read without waiting for a write.
 	applied atomic.Uint64
@@ -161,6 +164,9 @@ func (m *machine) Lookup(any) (any, error) { return nil, nil }
 func (m *machine) Sync() error {
 	if m.awaitSpace != nil {
 		m.awaitSpace()
+	}
+	if m.keepSnapshotDir != nil { // Dragonboat calls Sync before each snapshot, and every three minutes.
+		defer m.keepSnapshotDir()
 	}
 	return m.store.Sync()
 }

@@ -187,3 +187,50 @@ func TestRejoinReceivesAnIntactSnapshot(t *testing.T) {
 	damageLast(t, filepath.Join(n.cfg.raftDir(), "*/*/snapshot-part-*/*/*/*.gbsnap"), func(b []byte) []byte { b[1030] ^= 1; return b })
 	n.refused("checksum mismatch")
 }
+
+// deleteSnapshotDir returns the path of the directory.
+func deleteSnapshotDir(t *testing.T, n *testNode) string {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join(n.cfg.raftDir(), "*/*/snapshot-part-*"))
+	if err != nil || len(found) != 1 {
+		t.Fatal(found, err)
+	}
+	if err := os.RemoveAll(found[0]); err != nil {
+		t.Fatal(err)
+	}
+	return found[0]
+}
+
+func TestFollowerWithoutASnapshotDirectoryReceivesASnapshot(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.cfg.SnapshotEntries, n.cfg.CompactionOverhead = 20, 5
+	}
+	c.start()
+	leader, claim := c.lead()
+	follower := c.nodes[int(leader.cfg.NodeID)%len(c.nodes)]
+	c.caughtUp(claim.End)
+	follower.host.elig.lost.Store(true) // It neither sends nor accepts messages.
+	deleteSnapshotDir(t, follower)
+	_, claim = c.write(leader, claim, 100, 100)
+	follower.host.elig.lost.Store(false)
+	c.caughtUp(claim.End)
+}
+
+func TestDeletedSnapshotDirectoryIsRecreated(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1)
+	c.nodes[0].cfg.SnapshotEntries, c.nodes[0].cfg.CompactionOverhead = 20, 5
+	c.start()
+	n, claim := c.lead()
+	parts := deleteSnapshotDir(t, n)
+	_, claim = c.write(n, claim, 100, 100)
+	until(t, "a snapshot", func() bool {
+		snapshots, _ := filepath.Glob(filepath.Join(parts, "*/*/*.gbsnap"))
+		return len(snapshots) > 0
+	})
+	c.stop()
+	c.start()
+	c.caughtUp(claim.End)
+}

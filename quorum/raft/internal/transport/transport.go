@@ -5,8 +5,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,6 +36,8 @@ type Config struct {
 	// StallTimeout is how long a peer may go without reading or acknowledging any bytes. Zero selects the default.
 	StallTimeout time.Duration
 	Logger       *slog.Logger
+	// BeforeSnapshot is called before the first chunk of a received snapshot is stored. It may be nil.
+	BeforeSnapshot func()
 }
 
 // Handler is the local replica as the Transport sees it. Its methods are called concurrently.
@@ -178,10 +182,7 @@ func (t *Transport) receive(sender membership.ReplicaID, p purpose, frame []byte
 		if err != nil {
 			return err
 		}
-		if !t.chunks(c) {
-			return errors.New("dragonboat rejected the snapshot chunk")
-		}
-		return nil
+		return t.storeChunk(c)
 	}
 	batch, err := decodeMessages(frame, sender, t.id)
 	if err != nil {
@@ -194,6 +195,25 @@ func (t *Transport) receive(sender membership.ReplicaID, p purpose, frame []byte
 	batch = t.handler.Incoming(sender, batch, now)
 	if batch.Requests = l.dropRepeatedResponses(batch.Requests); len(batch.Requests) > 0 {
 		t.messages(batch)
+	}
+	return nil
+}
+
+// storeChunk passes a snapshot chunk to dragonboat, which panics if its snapshot directory is missing.
+func (t *Transport) storeChunk(c raftpb.Chunk) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			if _, bug := r.(runtime.Error); bug {
+				panic(r)
+			}
+			err = fmt.Errorf("dragonboat cannot store the snapshot chunk: %v", r)
+		}
+	}()
+	if c.ChunkId == 0 && t.cfg.BeforeSnapshot != nil {
+		t.cfg.BeforeSnapshot()
+	}
+	if !t.chunks(c) {
+		return errors.New("dragonboat rejected the snapshot chunk")
 	}
 	return nil
 }

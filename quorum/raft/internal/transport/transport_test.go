@@ -5,6 +5,7 @@ import (
 	"crypto/x509/pkix"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -138,5 +139,12 @@ func TestSuccessorOrder(t *testing.T) {
 	}
 	if !slices.Equal(got, []kafka.NodeID{2, 3, 1}) {
 		t.Errorf("got successors %v", got)
+	}
+}
+
+func TestPanicWhileStoringAChunkIsAnError(t *testing.T) {
+	receiver := &Transport{chunks: func(raftpb.Chunk) bool { panic("no snapshot directory") }}
+	if err := receiver.storeChunk(raftpb.Chunk{}); err == nil || !strings.Contains(err.Error(), "no snapshot directory") {
+		t.Errorf("got %v, want the message of the panic", err)
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/quorum/raft/internal/membership"
 )
 
 // FlagFile is the file in which dragonboat records the host and settings that a directory is bound to.
@@ -127,6 +128,22 @@ func findLog(dir string) (path string, err error) {
 		return "", fmt.Errorf("%s contains %d raft logs instead of one", dir, len(found))
 	}
 	return found[0], nil
+}
+
+// SnapshotDirKeeper returns a function that recreates the snapshot directory of a running replica, as dragonboat does at startup. Without that directory,
+// the next snapshot panics and bypasses OnPanic. The function does nothing if the layout is unknown, or if the deployment directory is gone too.
+func SnapshotDirKeeper(dir string, replica membership.ReplicaID) func() {
+	found, _ := fs.Glob(os.DirFS(dir), fmt.Sprintf("*/*/snapshot-part-*/snapshot-%d-%d", membership.ShardID, uint64(replica))) // The pattern is valid.
+	return func() {
+		for _, name := range found {
+			own := filepath.Join(dir, name)
+			for _, path := range []string{filepath.Dir(own), own} {
+				if os.Mkdir(path, 0o750) == nil { // It normally exists.
+					_ = vfs.SyncDir(vfs.Default, filepath.Dir(path)) // A failing disk also fails the snapshot, which reports it.
+				}
+			}
+		}
+	}
 }
 
 // shrunkSnapshotSize is larger than a snapshot file without a store and smaller than any snapshot file with one. A file without a store has a

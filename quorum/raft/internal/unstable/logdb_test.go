@@ -42,14 +42,15 @@ func TestMissingTableIsReportedInsteadOfAPanic(t *testing.T) {
 	if err := errors.Join(db.SaveRaftState([]raftpb.Update{update}, 1), db.Close()); err != nil {
 		t.Fatal(err)
 	}
-	reported := make(chan error, 2)
+	reported, opened := make(chan error, 2), make(chan struct{})
 	go func() { // It stays blocked, like the goroutine of a controller that is about to exit.
 		db, err := openSmallLog(dir, lostTableFS{dragonboatvfs.Default}, func(err error) { reported <- err })
-		if err == nil {
+		if close(opened); err == nil {
 			_, err = db.ReadRaftState(membership.ShardID, 1, 0)
 		}
 		reported <- fmt.Errorf("the read has returned: %v", err)
 	}()
+	<-opened // Opening creates files, which must not coincide with the removal of the directory.
 	if err := <-reported; !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got the failure %v, want a missing file", err)
 	}
