@@ -2,7 +2,6 @@ package unstable
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -48,7 +47,8 @@ func TestMissingTableIsReportedInsteadOfAPanic(t *testing.T) {
 		if close(opened); err == nil {
 			_, err = db.ReadRaftState(membership.ShardID, 1, 0)
 		}
-		reported <- fmt.Errorf("the read has returned: %v", err)
+		t.Errorf("the read has returned with %v instead of blocking", err)
+		reported <- nil
 	}()
 	<-opened // Opening creates files, which must not coincide with the removal of the directory.
 	if err := <-reported; !errors.Is(err, os.ErrNotExist) {
