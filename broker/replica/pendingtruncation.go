@@ -77,7 +77,7 @@ func (c *repairCopy) mayHideDivergence(end kafka.Offset) bool {
 	return c.log.DeletionNote().LateEpochStart >= max(end, 1)
 }
 
-// sharedEnd returns the highest offset up to limit below which the leader epochs of a log match those of its copy, or else the log's start offset. It can
+// sharedEnd returns the highest offset up to limit below which a log and its copy have the same leader epochs, or else the log's start offset. It can
 // be below the offset of a truncation, because a follower may have to truncate several times.
 func sharedEnd(copied, l *storage.Log, limit kafka.Offset) kafka.Offset {
 	shared := l.LogStart()
