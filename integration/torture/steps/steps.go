@@ -40,6 +40,7 @@ type System struct {
 	// These actions do not overlap with themselves.
 	restarting, renewing sync.Mutex
 	lastTopic            atomic.Int64
+	disposables          atomic.Int32 // the number of calls of nextDisposable
 
 	mu         sync.Mutex
 	rejections map[string][]time.Time // by kind of step, since its last success

@@ -44,8 +44,8 @@ func (sys *System) CreateTopics(ctx context.Context) error {
 		{Name: "history", Partitions: 2, Retention: model.Forever, Tiered: tiered},
 		{Name: "table", Partitions: 2, Retention: model.Forever, Compacted: true},
 		{Name: "cache", Partitions: 1, Retention: oneWeek, Compacted: true},
-		{Name: sys.newTopicName(), Partitions: 1, Retention: model.Forever, Disposable: true, Tiered: tiered},
-		{Name: sys.newTopicName(), Partitions: 1, Retention: oneDay, Disposable: true},
+		sys.nextDisposable(),
+		sys.nextDisposable(),
 	} {
 		if _, err := sys.Topics.Create(ctx, spec); err != nil {
 			return err
@@ -62,13 +62,21 @@ func (sys *System) CreateTopics(ctx context.Context) error {
 
 func (sys *System) newTopicName() string { return fmt.Sprint(disposablePrefix, sys.lastTopic.Add(1)) }
 
+// nextDisposable alternates between two kinds of topics, because steps can replace or alter every topic that gives a periodic task work. The sweep of
+// the bucket needs a deleted tiered topic. Retention needs one that is neither tiered nor compacted, as the cleaner merges segments before they expire.
+func (sys *System) nextDisposable() workload.Spec {
+	spec := workload.Spec{Name: sys.newTopicName(), Partitions: 1, Retention: oneDay, Disposable: true}
+	if sys.disposables.Add(1)%2 == 1 {
+		spec.Retention, spec.Tiered = model.Forever, sys.Main.Layout.Tiered
+	}
+	return spec
+}
+
 // TidyTopics runs after an audit. It trims old records, so that the disk usage can level off, and deletes the topics that delayed requests have
-// created or restored. It also replaces a disposable topic, so that the tasks for deleted topics have work whatever the schedule is.
+// created or restored. It also replaces a disposable topic, so that retention and the tasks for deleted topics keep getting work.
 func (sys *System) TidyTopics(ctx context.Context) {
 	if old := sys.Topics.Where(disposable); len(old) > 0 {
-		spec := old[0].Spec
-		spec.Name = sys.newTopicName()
-		if _, err := sys.Topics.Create(ctx, spec); err == nil {
+		if _, err := sys.Topics.Create(ctx, sys.nextDisposable()); err == nil {
 			sys.Topics.Remove(old[0])
 		}
 	}
