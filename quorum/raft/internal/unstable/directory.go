@@ -139,7 +139,7 @@ func SnapshotDirKeeper(dir string, replica membership.ReplicaID) func() {
 			own := filepath.Join(dir, name)
 			for _, path := range []string{filepath.Dir(own), own} {
 				if os.Mkdir(path, 0o750) == nil { // It normally exists.
-					_ = vfs.SyncDir(vfs.Default, filepath.Dir(path)) // A failing disk also fails the snapshot, which reports it.
+					_ = vfs.SyncDir(vfs.Default, filepath.Dir(path)) // If a power loss then takes a received snapshot, startup reports it.
 				}
 			}
 		}
