@@ -15,7 +15,8 @@ import (
 
 // completeInterruptedOps completes the file operations that a crash interrupted, and returns the remaining file names
 // (LogLoader.removeTempFilesAndCollectSwapFiles and the steps after it). It finishes deletions, discards unfinished compactions, and swaps in the
-// output of finished compactions.
+// output of finished compactions. After an unclean shutdown it always fsyncs the directory, because a killed process may have removed or renamed a file
+// without making that durable.
 func (l *Log) completeInterruptedOps() ([]string, error) {
 	names, err := l.fs().List(l.dir)
 	if err != nil {
@@ -38,7 +39,7 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 		return nil, err
 	}
 	orphans, err := l.removeOrphans(names)
-	if err != nil || !changed && !orphans {
+	if err != nil || !changed && !orphans && l.options.Clean {
 		return names, err
 	}
 	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {

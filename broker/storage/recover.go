@@ -44,6 +44,11 @@ func (l *Log) recover(all []*segment, closed bool) (kafka.Offset, error) {
 			return 0, err
 		}
 	}
+	// The last segment may have been truncated without an fsync, by endAt or by a process that was then killed. New records will reuse the offsets, so a
+	// power loss must not bring back the old ones.
+	if err := all[len(all)-1].log.Sync(); err != nil {
+		return 0, err
+	}
 	l.segments.Store(&all)
 	l.newFiles = true
 	if err := l.dropSnapshotsDurably(r.end + 1); err != nil || l.producersKnown() {
@@ -52,17 +57,14 @@ func (l *Log) recover(all []*segment, closed bool) (kafka.Offset, error) {
 	return r.end, l.loadProducers(r.end) // A snapshot may follow the corruption.
 }
 
-// endAt durably truncates the first of the given segments, and removes the others.
+// endAt truncates the first of the given segments without an fsync, and durably removes the others.
 func (l *Log) endAt(tail []*segment, size int64) error {
 	s := tail[0]
 	// Delete the later segments first, so that they cannot survive a crash between the two steps.
 	if err := l.drop(tail[1:]); err != nil || size == s.size.Load() {
 		return err
 	}
-	if err := s.truncate(size); err != nil {
-		return err
-	}
-	return s.log.Sync() // If the log ends at its recovery point and then rolls, no flush visits this segment again.
+	return s.truncate(size)
 }
 
 // loadClean returns the log end offset after a clean shutdown. It reads only the last index entry of the last segment and the few headers after that entry.

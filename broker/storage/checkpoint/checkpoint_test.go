@@ -148,13 +148,21 @@ func TestCleanShutdown(t *testing.T) {
 	if epoch, clean, err := ReadCleanShutdown(after, ""); !clean || epoch != 42 || err != nil {
 		t.Fatalf("after a crash: %v %v %v", epoch, clean, err)
 	}
-	for range 2 {
-		if err := RemoveCleanShutdown(mem, ""); err != nil {
+}
+
+func TestCleanShutdownMarkerDoesNotReappear(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		mem := vfs.NewCrashableMem()
+		err := WriteCleanShutdown(mem, "", 42)
+		if killed { // An earlier process removed the marker, and did not reach its fsync.
+			err = errors.Join(err, mem.Remove(CleanShutdown))
+		}
+		if err := errors.Join(err, RemoveCleanShutdown(mem, "")); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, clean, err := ReadCleanShutdown(mem.CrashClone(vfs.CrashCloneCfg{}), ""); clean || err != nil {
-		t.Fatal("clean shutdown marker reappeared after a crash", err)
+		if _, clean, err := ReadCleanShutdown(mem.CrashClone(vfs.CrashCloneCfg{}), ""); clean || err != nil {
+			t.Errorf("killed=%t: after a power loss, got clean=%t, %v", killed, clean, err)
+		}
 	}
 }
 
