@@ -40,7 +40,7 @@ func openCurrent(fsys vfs.FS, dir string, log pebbleLog) (*engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e, removeOthers(fsys, dir, name)
+	return e, removeOthers(fsys, dir, name) // Pebble has fsynced dir, so a power loss cannot bring back an earlier current file.
 }
 
 // openReadOnly opens the database named by the current file in dir without modifying it.

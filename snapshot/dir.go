@@ -47,7 +47,7 @@ type deletion struct {
 }
 
 // OpenDir lists the snapshots in path and removes any that an earlier process left partially written or deleted but not purged. A nil fsys means the
-// operating system's file system.
+// operating system's file system. It also fsyncs the directory, so that the caller can rely on a file that a killed process renamed there.
 func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 	if fsys == nil {
 		fsys = vfs.Default
@@ -61,6 +61,9 @@ func OpenDir(fsys vfs.FS, path string) (*Dir, error) {
 		if err := d.found(name); err != nil {
 			return nil, fmt.Errorf("list snapshots: %w", err)
 		}
+	}
+	if err := vfs.SyncDir(fsys, path); err != nil {
+		return nil, fmt.Errorf("open the snapshot directory: %w", err)
 	}
 	slices.SortFunc(d.snapshots, func(a, b Info) int { return compareIDs(a.ID, b.ID) })
 	return d, nil

@@ -62,7 +62,7 @@ func Open(cfg Config) (*Fetcher, error) {
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	promise, err := readPromise(dir)
+	promise, err := readPromise(dir) // OpenDir has made the name of the file durable.
 	if err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
