@@ -22,7 +22,11 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	swaps, changed, err := l.removeTempFiles(names)
+	swaps, err := l.removeUnfinishedSwaps(names)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := l.removeTempFiles(names)
 	if err != nil {
 		return nil, err
 	}
@@ -48,40 +52,47 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 	return l.fs().List(l.dir)
 }
 
-// removeTempFiles removes deleted and unfinished files, and returns the .swap files of finished compactions. A compaction that crashed while renaming
-// its files to .swap has both .cleaned and .swap files, and all of them are discarded.
-func (l *Log) removeTempFiles(names []string) (swaps []string, changed bool, err error) {
+// removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
+// It must precede the removal of the .cleaned files, which are the only evidence that the compaction was unfinished.
+func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err error) {
 	unfinished := kafka.Offset(math.MaxInt64)
 	for _, name := range names {
-		base, suffix, ok := logfile.Parse(name)
-		_, holdsDeletions := parseDeletionsName(name)
-		switch {
-		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix || suffix == corruptSuffix):
-			continue
-		case suffix == manifest.Suffix:
-			continue
-		case strings.HasSuffix(name, logfile.Temporary):
-		case ok && strings.HasSuffix(suffix, logfile.Deleted):
-		case ok && strings.HasSuffix(suffix, logfile.Cleaned):
+		if base, suffix, ok := logfile.Parse(name); ok && strings.HasSuffix(suffix, logfile.Cleaned) {
 			unfinished = min(unfinished, base)
-		default:
-			continue
 		}
-		changed = true
-		err = errors.Join(err, l.fs().Remove(l.at(name)))
 	}
+	removed := false
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
 		switch {
 		case !ok || !strings.HasSuffix(suffix, logfile.Swap):
 		case base >= unfinished:
-			changed = true
+			removed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))
 		default:
-			swaps = append(swaps, name)
+			finished = append(finished, name)
 		}
 	}
-	return swaps, changed, err
+	if err != nil || !removed {
+		return finished, err
+	}
+	return finished, vfs.SyncDir(l.fs(), l.dir)
+}
+
+// removeTempFiles removes deleted and unfinished files.
+func (l *Log) removeTempFiles(names []string) (changed bool, err error) {
+	for _, name := range names {
+		_, suffix, ok := logfile.Parse(name)
+		_, holdsDeletions := parseDeletionsName(name)
+		switch {
+		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix || suffix == corruptSuffix):
+		case suffix == manifest.Suffix:
+		case strings.HasSuffix(name, logfile.Temporary), ok && (strings.HasSuffix(suffix, logfile.Deleted) || strings.HasSuffix(suffix, logfile.Cleaned)):
+			changed = true
+			err = errors.Join(err, l.fs().Remove(l.at(name)))
+		}
+	}
+	return changed, err
 }
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.

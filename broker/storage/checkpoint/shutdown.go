@@ -54,7 +54,7 @@ func WriteCleanShutdown(fs vfs.FS, dir string, epoch kafka.BrokerEpoch) error {
 }
 
 // RemoveCleanShutdown durably removes the marker. This must happen before any log is modified, or a crash would be mistaken for a clean shutdown.
-// It fsyncs the directory even if there is no marker, because a killed process may have left this removal, or any other change of a name, in the page cache.
+// It fsyncs the directory even if there is no marker, because a killed process may have left this removal, or another removal or a rename, in the page cache.
 func RemoveCleanShutdown(fs vfs.FS, dir string) error {
 	path := fs.PathJoin(dir, CleanShutdown)
 	err := fs.Remove(path)

@@ -278,6 +278,11 @@ func (d *Dirs) loadDeleted(e *logEntry) error {
 		d.scheduleDelete(e.parent, e.name, aging.ScaleMs(foundDelayMs))
 		return nil
 	}
+	if note.Promised { // A killed process may have replaced the file without an fsync of its name, and a repeated hold does not write it again.
+		if err := vfs.SyncDir(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.name)); err != nil {
+			return err
+		}
+	}
 	now := d.nowMs()
 	k := &retainedEntry{
 		RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now + note.LeftMs,
