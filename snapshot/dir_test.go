@@ -32,12 +32,10 @@ func write(t testing.TB, fs vfs.FS, path, text string) {
 	must(t, errors.Join(err, f.Close()))
 }
 
-func TestOpenDirMakesAKilledProcessesRenameDurable(t *testing.T) {
+func TestOpenDirMakesAnInterruptedRenameDurable(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	save(t, openDir(t, fs), at(10, 1), 1)
-	root, err := fs.OpenDir("/")
-	must(t, err)
-	must(t, errors.Join(root.Sync(), root.Close(), fs.Rename("/d/"+Name(at(10, 1)), "/d/"+Name(at(20, 1)))))
+	must(t, fs.Rename("/d/"+Name(at(10, 1)), "/d/"+Name(at(20, 1))))
 	found := ids(openDir(t, fs))
 	if after := ids(openDir(t, fs.CrashClone(vfs.CrashCloneCfg{}))); found != "20-1" || after != found {
 		t.Errorf("found the snapshots %q, and %q after a power loss", found, after)

@@ -55,28 +55,46 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
 // It must precede the removal of the .cleaned files, which are the only evidence that the compaction was unfinished.
 func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err error) {
-	unfinished := kafka.Offset(math.MaxInt64)
+	cleaned := map[kafka.Offset]bool{}
 	for _, name := range names {
 		if base, suffix, ok := logfile.Parse(name); ok && strings.HasSuffix(suffix, logfile.Cleaned) {
-			unfinished = min(unfinished, base)
+			cleaned[base] = true
 		}
 	}
-	removed := false
+	logs := logfile.Offsets(names, logfile.Log)
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
-		switch {
-		case !ok || !strings.HasSuffix(suffix, logfile.Swap):
-		case base >= unfinished:
-			removed = true
-			err = errors.Join(err, l.fs().Remove(l.at(name)))
-		default:
+		if !ok || !strings.HasSuffix(suffix, logfile.Swap) {
+			continue
+		}
+		unfinished, err := l.isUnfinishedSwap(base, cleaned, logs)
+		if unfinished {
+			err = l.fs().Remove(l.at(name))
+		} else {
 			finished = append(finished, name)
 		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	if err != nil || !removed {
-		return finished, err
+	if len(cleaned) == 0 {
+		return finished, nil
 	}
 	return finished, vfs.SyncDir(l.fs(), l.dir)
+}
+
+// isUnfinishedSwap reports whether the .swap files at a base offset belong to a rewrite that still has .cleaned files. logs lists the existing segments.
+//
+// Apache Kafka assumes that for all .swap files after the first .cleaned file, because it may split a segment into several. But that file may be left over
+// from an unrelated rewrite, and the .swap files may be the only copy of their records. They are part of a split only if the segment before them has a
+// .cleaned file and contains their offset.
+func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned map[kafka.Offset]bool, logs []kafka.Offset) (bool, error) {
+	i, exists := slices.BinarySearch(logs, base)
+	if cleaned[base] || exists || i == 0 || !cleaned[logs[i-1]] {
+		return cleaned[base], nil
+	}
+	end, err := l.endOf(logfile.Name(logs[i-1], logfile.Log), logs[i-1])
+	return err == nil && end > base, err
 }
 
 // removeTempFiles removes deleted and unfinished files.
@@ -98,11 +116,14 @@ func (l *Log) removeTempFiles(names []string) (changed bool, err error) {
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
 func (l *Log) finishSwap(swaps []string) error {
 	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
+	var logs, indexes []string
 	for _, name := range swaps {
 		base, suffix, _ := logfile.Parse(name)
 		if suffix != logfile.Log+logfile.Swap {
+			indexes = append(indexes, name)
 			continue
 		}
+		logs = append(logs, name)
 		next, err := l.endOf(name, base)
 		if err != nil {
 			return err
@@ -122,7 +143,8 @@ func (l *Log) finishSwap(swaps []string) error {
 			return err
 		}
 	}
-	for _, name := range swaps {
+	// While a .log.swap file exists, a repetition of this function would take the renamed indexes for old ones and remove them.
+	for _, name := range slices.Concat(logs, indexes) {
 		if err := l.fs().Rename(l.at(name), l.at(strings.TrimSuffix(name, logfile.Swap))); err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs/powerloss"
@@ -20,7 +21,7 @@ import (
 type killedHost struct {
 	t               *testing.T
 	journal, parent string
-	random          *rand.Rand
+	seed            uint64
 	calls           int
 	disk            *powerloss.FS
 	// interrupted is true if the kill came before the end of the operation.
@@ -31,7 +32,7 @@ type killedHost struct {
 func forEachKill(t *testing.T, scenario func(*killedHost)) {
 	for calls, interrupted := 0, true; interrupted && !t.Failed(); calls++ {
 		for seed := range uint64(4) {
-			h := &killedHost{t: t, journal: t.TempDir(), parent: filepath.Join(t.TempDir(), "logs"), random: rand.New(rand.NewPCG(seed, uint64(calls))), calls: calls}
+			h := &killedHost{t: t, journal: t.TempDir(), parent: filepath.Join(t.TempDir(), "logs"), seed: seed, calls: calls}
 			scenario(h)
 			interrupted = h.interrupted
 		}
@@ -68,7 +69,7 @@ func (h *killedHost) killDuring(operation func() error) {
 }
 
 func (h *killedHost) losePower() {
-	_, err := powerloss.Lose(h.journal, h.random)
+	_, err := powerloss.Lose(h.journal, rand.New(rand.NewPCG(h.seed, uint64(h.calls))))
 	h.must(err)
 }
 
@@ -129,35 +130,68 @@ func TestKilledHoldSurvivesPowerLoss(t *testing.T) {
 		})
 		h.losePower()
 		h.process(func(d *Dirs) {
-			if !d.retained[retainedID{topicA, 0}].promised {
+			if k := d.retained[retainedID{topicA, 0}]; k == nil || !k.promised {
 				t.Errorf("killed after %d calls: a power loss removed the hold", h.calls)
 			}
 		})
 	})
 }
 
-// Recovery discards a compaction that has renamed only some of its files. If it is killed meanwhile, the next one must not swap in the remainder.
-func TestKilledRecoveryDiscardsAnUnfinishedCompaction(t *testing.T) {
+// Each case changes the files of a log with segments at offsets 0, 2 and 4, as an interrupted rewrite leaves them. Recovery must finish or discard the rewrite
+// as a whole, even if it is killed itself.
+func TestKilledRecoveryOfARewrite(t *testing.T) {
 	t.Parallel()
 	p := part("t", 0)
-	forEachKill(t, func(h *killedHost) {
-		path := func(suffix string) string { return filepath.Join(h.parent, p.String(), logfile.Name(0, suffix)) }
-		h.process(func(d *Dirs) {
-			l := mustCreate(t, d, p)
-			appendN(t, l, 4, 1, 50, 0)
-			h.must(l.Flush())
-		})
-		for _, suffix := range []string{logfile.Log + logfile.Swap, logfile.Index + logfile.Swap, logfile.TimeIndex + logfile.Cleaned} {
-			h.must(os.WriteFile(path(suffix), []byte("output of the compaction"), 0o644))
-		}
-		h.process(func(d *Dirs) {
-			h.killDuring(func() error { _, err := d.Get(p); return err })
-		})
-		h.losePower()
-		h.process(func(d *Dirs) {
-			if end := mustGet(t, d, p).LogEnd(); end != 4 {
-				t.Errorf("killed after %d calls: the log ends at %d, want 4", h.calls, end)
+	type path func(base kafka.Offset, suffix string) string
+	write := func(name string) error { return os.WriteFile(name, []byte("output of the rewrite"), 0o644) }
+	for name, c := range map[string]struct {
+		interrupt func(path) error
+		// txnIndex is true if the segment at offset 2 must end up with a transaction index.
+		txnIndex bool
+	}{
+		"only some files are renamed": {interrupt: func(at path) error {
+			return errors.Join(write(at(2, logfile.Log+logfile.Swap)), write(at(2, logfile.Index+logfile.Swap)), write(at(2, logfile.TimeIndex+logfile.Cleaned)))
+		}},
+		"Apache Kafka has renamed only the second part of a split": {interrupt: func(at path) error {
+			return errors.Join(write(at(2, logfile.Log+logfile.Cleaned)), write(at(3, logfile.Log+logfile.Swap)))
+		}},
+		"the original is gone, and another rewrite has left a file": {txnIndex: true, interrupt: func(at path) error {
+			err := errors.Join(write(at(0, logfile.Log+logfile.Cleaned)), os.WriteFile(at(2, logfile.TxnIndex), nil, 0o644))
+			for _, suffix := range []string{logfile.Index, logfile.Log, logfile.TimeIndex, logfile.TxnIndex} {
+				err = errors.Join(err, os.Rename(at(2, suffix), at(2, suffix+logfile.Swap)))
 			}
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			forEachKill(t, func(h *killedHost) {
+				at := func(base kafka.Offset, suffix string) string {
+					return filepath.Join(h.parent, p.String(), logfile.Name(base, suffix))
+				}
+				h.process(func(d *Dirs) {
+					l := mustCreate(t, d, p)
+					for range 3 {
+						h.must(l.Roll(testNow))
+						appendN(t, l, 2, 1, 50, 0)
+					}
+					h.must(l.Flush())
+					d.checkpointAll(checkpoint.RecoveryPoint)
+				})
+				h.must(c.interrupt(at))
+				h.process(func(d *Dirs) {
+					h.killDuring(func() error { _, err := d.Get(p); return err })
+				})
+				if h.seed%2 == 1 {
+					h.losePower()
+				}
+				h.process(func(d *Dirs) {
+					found, err := readRecords(mustGet(t, d, p))
+					if _, missing := os.Stat(at(2, logfile.TxnIndex)); err != nil || len(found) != 6 || c.txnIndex && missing != nil {
+						t.Errorf("killed after %d calls: read %d of 6 records (%v); transaction index: %v", h.calls, len(found), err, missing)
+					}
+				})
+			})
 		})
-	})
+	}
 }
