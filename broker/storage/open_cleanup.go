@@ -55,10 +55,10 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
 // It must precede the removal of the .cleaned files, which are the only evidence that the compaction was unfinished.
 func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err error) {
-	cleaned := map[kafka.Offset]bool{}
+	var cleaned []kafka.Offset
 	for _, name := range names {
 		if base, suffix, ok := logfile.Parse(name); ok && strings.HasSuffix(suffix, logfile.Cleaned) {
-			cleaned[base] = true
+			cleaned = append(cleaned, base)
 		}
 	}
 	logs := logfile.Offsets(names, logfile.Log)
@@ -83,18 +83,26 @@ func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err erro
 	return finished, vfs.SyncDir(l.fs(), l.dir)
 }
 
-// isUnfinishedSwap reports whether the .swap files at a base offset belong to a rewrite that still has .cleaned files. logs lists the existing segments.
+// isUnfinishedSwap reports whether the .swap files at a base offset belong to a rewrite that still has .cleaned files. cleaned lists the base offsets of
+// those files, and logs lists the existing segments.
 //
-// Apache Kafka assumes that for all .swap files after the first .cleaned file, because it may split a segment into several. But that file may be left over
-// from an unrelated rewrite, and the .swap files may be the only copy of their records. They are part of a split only if the segment before them has a
-// .cleaned file and contains their offset.
-func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned map[kafka.Offset]bool, logs []kafka.Offset) (bool, error) {
-	i, exists := slices.BinarySearch(logs, base)
-	if cleaned[base] || exists || i == 0 || !cleaned[logs[i-1]] {
-		return cleaned[base], nil
+// Apache Kafka discards all .swap files at or after the first .cleaned file, because it may split a segment into several. But a .cleaned file may be left over
+// from an unrelated rewrite, and the .swap files may be the only copy of their records. They count as part of a split only if the segment before them still
+// has their first batch, and an earlier part of that segment is a .cleaned file.
+func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) (bool, error) {
+	if slices.Contains(cleaned, base) {
+		return true, nil
 	}
-	end, err := l.endOf(logfile.Name(logs[i-1], logfile.Log), logs[i-1])
-	return err == nil && end > base, err
+	i, exists := slices.BinarySearch(logs, base)
+	if exists || i == 0 || !slices.ContainsFunc(cleaned, func(at kafka.Offset) bool { return logs[i-1] <= at && at < base }) {
+		return false, nil
+	}
+	found := false
+	err := l.eachHeader(logfile.Name(logs[i-1], logfile.Log), func(h batchscan.Header) { found = found || h.Base == base })
+	if found || batchscan.IsCorrupt(err) { // Corruption must not keep the log from opening.
+		return found, nil
+	}
+	return false, err
 }
 
 // removeTempFiles removes deleted and unfinished files.
@@ -116,19 +124,15 @@ func (l *Log) removeTempFiles(names []string) (changed bool, err error) {
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
 func (l *Log) finishSwap(swaps []string) error {
 	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
-	var logs, indexes []string
 	for _, name := range swaps {
 		base, suffix, _ := logfile.Parse(name)
 		if suffix != logfile.Log+logfile.Swap {
-			indexes = append(indexes, name)
 			continue
 		}
-		logs = append(logs, name)
-		next, err := l.endOf(name, base)
-		if err != nil {
+		first, end = min(first, base), max(end, base)
+		if err := l.eachHeader(name, func(h batchscan.Header) { end = max(end, h.Last+1) }); err != nil {
 			return err
 		}
-		first, end = min(first, base), max(end, next)
 	}
 	names, err := l.fs().List(l.dir)
 	if err != nil {
@@ -143,8 +147,9 @@ func (l *Log) finishSwap(swaps []string) error {
 			return err
 		}
 	}
-	// While a .log.swap file exists, a repetition of this function would take the renamed indexes for old ones and remove them.
-	for _, name := range slices.Concat(logs, indexes) {
+	// After a crash, this function again removes every segment file in the range of the remaining .log.swap files. In ascending order, the only renamed file in
+	// that range is an offset index, which is rebuilt.
+	for _, name := range slices.Sorted(slices.Values(swaps)) {
 		if err := l.fs().Rename(l.at(name), l.at(strings.TrimSuffix(name, logfile.Swap))); err != nil {
 			return err
 		}
@@ -152,28 +157,28 @@ func (l *Log) finishSwap(swaps []string) error {
 	return nil
 }
 
-// endOf returns the offset after the last batch of a segment file.
-func (l *Log) endOf(name string, base kafka.Offset) (kafka.Offset, error) {
+// eachHeader calls visit for each batch of a segment file, up to the first invalid header.
+func (l *Log) eachHeader(name string, visit func(batchscan.Header)) error {
 	f, err := l.fs().Open(l.at(name))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return 0, err
+		return err
 	}
 	w := batchscan.Headers(f, l.at(name))
 	defer w.Release()
-	end := base
 	for position := int64(0); position < info.Size(); {
 		h, err := w.Next(position, info.Size())
 		if err != nil {
-			return 0, err
+			return err
 		}
-		position, end = h.End(), h.Last+1
+		visit(h)
+		position = h.End()
 	}
-	return end, nil
+	return nil
 }
 
 func segmentFile(suffix string) bool {

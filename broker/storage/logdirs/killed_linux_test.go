@@ -5,11 +5,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs/powerloss"
 )
@@ -26,6 +28,16 @@ type killedHost struct {
 	disk            *powerloss.FS
 	// interrupted is true if the kill came before the end of the operation.
 	interrupted bool
+}
+
+// descendingFS lists names in descending order. A real file system may use any order, and this one puts an index before its log file.
+type descendingFS struct{ *powerloss.FS }
+
+func (fs descendingFS) List(dir string) ([]string, error) {
+	names, err := fs.FS.List(dir)
+	slices.Sort(names)
+	slices.Reverse(names)
+	return names, err
 }
 
 // forEachKill calls scenario with more file system calls before the kill each time, until the operation completes. The seeds vary the power losses.
@@ -52,7 +64,7 @@ func (h *killedHost) process(do func(*Dirs)) {
 	h.must(err)
 	disk.SyncJournalOnly()
 	h.disk = disk
-	d := mustOpenDirs(h.t, dirsOptions(h.t, disk, h.parent))
+	d := mustOpenDirs(h.t, dirsOptions(h.t, descendingFS{disk}, h.parent))
 	do(d)
 	disk.KillAfter(0)
 	_ = d.Close(1) // It fails, because it cannot write.
@@ -144,6 +156,12 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 	p := part("t", 0)
 	type path func(base kafka.Offset, suffix string) string
 	write := func(name string) error { return os.WriteFile(name, []byte("output of the rewrite"), 0o644) }
+	// merge writes the first two segments to one file, as a compaction that removes nothing does.
+	merge := func(at path, suffix string) error {
+		first, err1 := os.ReadFile(at(0, logfile.Log))
+		second, err2 := os.ReadFile(at(2, logfile.Log))
+		return errors.Join(err1, err2, os.WriteFile(at(0, suffix), append(first, second...), 0o644))
+	}
 	for name, c := range map[string]struct {
 		interrupt func(path) error
 		// txnIndex is true if the segment at offset 2 must end up with a transaction index.
@@ -155,6 +173,11 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 		"Apache Kafka has renamed only the second part of a split": {interrupt: func(at path) error {
 			return errors.Join(write(at(2, logfile.Log+logfile.Cleaned)), write(at(3, logfile.Log+logfile.Swap)))
 		}},
+		"the first part of that split starts after the base offset": {interrupt: func(at path) error {
+			return errors.Join(merge(at, logfile.Log), os.Remove(at(2, logfile.Log)),
+				write(at(1, logfile.Log+logfile.Cleaned)), write(at(3, logfile.Log+logfile.Swap)))
+		}},
+		"the originals of a finished swap still exist": {interrupt: func(at path) error { return merge(at, logfile.Log+logfile.Swap) }},
 		"the original is gone, and another rewrite has left a file": {txnIndex: true, interrupt: func(at path) error {
 			err := errors.Join(write(at(0, logfile.Log+logfile.Cleaned)), os.WriteFile(at(2, logfile.TxnIndex), nil, 0o644))
 			for _, suffix := range []string{logfile.Index, logfile.Log, logfile.TimeIndex, logfile.TxnIndex} {
@@ -178,7 +201,11 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 					h.must(l.Flush())
 					d.checkpointAll(checkpoint.RecoveryPoint)
 				})
-				h.must(c.interrupt(at))
+				manifests, err := filepath.Glob(filepath.Join(h.parent, p.String(), "*"+manifest.Suffix))
+				for _, name := range manifests { // A rewrite first removes its segments from the manifest, and Apache Kafka has none.
+					h.must(os.Remove(name))
+				}
+				h.must(err, c.interrupt(at))
 				h.process(func(d *Dirs) {
 					h.killDuring(func() error { _, err := d.Get(p); return err })
 				})
@@ -186,7 +213,11 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 					h.losePower()
 				}
 				h.process(func(d *Dirs) {
-					found, err := readRecords(mustGet(t, d, p))
+					l := mustGet(t, d, p)
+					if corrupt := l.Corruptions(); len(corrupt) > 0 {
+						t.Errorf("killed after %d calls: the log is corrupt: %+v", h.calls, corrupt)
+					}
+					found, err := readRecords(l)
 					if _, missing := os.Stat(at(2, logfile.TxnIndex)); err != nil || len(found) != 6 || c.txnIndex && missing != nil {
 						t.Errorf("killed after %d calls: read %d of 6 records (%v); transaction index: %v", h.calls, len(found), err, missing)
 					}
