@@ -99,7 +99,7 @@ func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) 
 	}
 	found := false
 	err := l.eachHeader(logfile.Name(logs[i-1], logfile.Log), func(h batchscan.Header) { found = found || h.Base == base })
-	if found || batchscan.IsCorrupt(err) { // Corruption must not keep the log from opening.
+	if found || batchscan.IsCorrupt(err) { // If an invalid header hides the batch, the .swap files count as finished.
 		return found, nil
 	}
 	return false, err
@@ -129,10 +129,11 @@ func (l *Log) finishSwap(swaps []string) error {
 		if suffix != logfile.Log+logfile.Swap {
 			continue
 		}
-		first, end = min(first, base), max(end, base)
-		if err := l.eachHeader(name, func(h batchscan.Header) { end = max(end, h.Last+1) }); err != nil {
+		next := base // Only the last batch counts, because no checksum covers the offsets.
+		if err := l.eachHeader(name, func(h batchscan.Header) { next = h.Last + 1 }); err != nil {
 			return err
 		}
+		first, end = min(first, base), max(end, next)
 	}
 	names, err := l.fs().List(l.dir)
 	if err != nil {
@@ -157,7 +158,7 @@ func (l *Log) finishSwap(swaps []string) error {
 	return nil
 }
 
-// eachHeader calls visit for each batch of a segment file, up to the first invalid header.
+// eachHeader calls visit for each batch of a segment file. It returns an error at the first invalid header.
 func (l *Log) eachHeader(name string, visit func(batchscan.Header)) error {
 	f, err := l.fs().Open(l.at(name))
 	if err != nil {

@@ -30,7 +30,7 @@ type killedHost struct {
 	interrupted bool
 }
 
-// descendingFS lists names in descending order. A real file system may use any order, and this one puts an index before its log file.
+// descendingFS lists names in descending order. A real file system may use any order, and this one puts the transaction index before its log file.
 type descendingFS struct{ *powerloss.FS }
 
 func (fs descendingFS) List(dir string) ([]string, error) {
@@ -166,6 +166,8 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 		interrupt func(path) error
 		// txnIndex is true if the segment at offset 2 must end up with a transaction index.
 		txnIndex bool
+		// mayBeCorrupt is true if only the last segment must be intact.
+		mayBeCorrupt bool
 	}{
 		"only some files are renamed": {interrupt: func(at path) error {
 			return errors.Join(write(at(2, logfile.Log+logfile.Swap)), write(at(2, logfile.Index+logfile.Swap)), write(at(2, logfile.TimeIndex+logfile.Cleaned)))
@@ -178,6 +180,12 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 				write(at(1, logfile.Log+logfile.Cleaned)), write(at(3, logfile.Log+logfile.Swap)))
 		}},
 		"the originals of a finished swap still exist": {interrupt: func(at path) error { return merge(at, logfile.Log+logfile.Swap) }},
+		"a base offset in the middle of a finished swap is corrupt": {mayBeCorrupt: true, interrupt: func(at path) error {
+			err := merge(at, logfile.Log+logfile.Swap)
+			data, failure := os.ReadFile(at(0, logfile.Log+logfile.Swap))
+			data[len(data)/4+2] ^= 1 // This is in the base offset of the second of four batches.
+			return errors.Join(err, failure, os.WriteFile(at(0, logfile.Log+logfile.Swap), data, 0o644))
+		}},
 		"the original is gone, and another rewrite has left a file": {txnIndex: true, interrupt: func(at path) error {
 			err := errors.Join(write(at(0, logfile.Log+logfile.Cleaned)), os.WriteFile(at(2, logfile.TxnIndex), nil, 0o644))
 			for _, suffix := range []string{logfile.Index, logfile.Log, logfile.TimeIndex, logfile.TxnIndex} {
@@ -214,6 +222,12 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 				}
 				h.process(func(d *Dirs) {
 					l := mustGet(t, d, p)
+					if l.LogEnd() != 6 {
+						t.Fatalf("killed after %d calls: the log ends at %d, want 6", h.calls, l.LogEnd())
+					}
+					if c.mayBeCorrupt {
+						return
+					}
 					if corrupt := l.Corruptions(); len(corrupt) > 0 {
 						t.Errorf("killed after %d calls: the log is corrupt: %+v", h.calls, corrupt)
 					}
