@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"syscall"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
@@ -26,8 +27,11 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	changed, err := l.removeTempFiles(names)
+	names, changed, err := l.removeTempFiles(names)
 	if err != nil {
+		return nil, err
+	}
+	if err := l.readList(names); err != nil {
 		return nil, err
 	}
 	if len(swaps) > 0 {
@@ -37,9 +41,6 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 		}
 	}
 	if names, err = l.fs().List(l.dir); err != nil {
-		return nil, err
-	}
-	if err := l.readList(names); err != nil {
 		return nil, err
 	}
 	orphans, err := l.removeOrphans(names)
@@ -99,14 +100,14 @@ func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) 
 	}
 	found := false
 	err := l.eachHeader(logfile.Name(logs[i-1], logfile.Log), func(h batchscan.Header) { found = found || h.Base == base })
-	if found || batchscan.IsCorrupt(err) { // If an invalid header hides the batch, the .swap files count as finished.
+	if found || batchscan.IsCorrupt(err) || errors.Is(err, syscall.EIO) { // If damage hides the batch, the .swap files count as finished.
 		return found, nil
 	}
 	return false, err
 }
 
-// removeTempFiles removes deleted and unfinished files.
-func (l *Log) removeTempFiles(names []string) (changed bool, err error) {
+// removeTempFiles removes deleted and unfinished files, and returns the other names.
+func (l *Log) removeTempFiles(names []string) (kept []string, changed bool, err error) {
 	for _, name := range names {
 		_, suffix, ok := logfile.Parse(name)
 		_, holdsDeletions := parseDeletionsName(name)
@@ -116,9 +117,11 @@ func (l *Log) removeTempFiles(names []string) (changed bool, err error) {
 		case strings.HasSuffix(name, logfile.Temporary), ok && (strings.HasSuffix(suffix, logfile.Deleted) || strings.HasSuffix(suffix, logfile.Cleaned)):
 			changed = true
 			err = errors.Join(err, l.fs().Remove(l.at(name)))
+			continue
 		}
+		kept = append(kept, name)
 	}
-	return changed, err
+	return kept, changed, err
 }
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
@@ -132,6 +135,10 @@ func (l *Log) finishSwap(swaps []string) error {
 		next := base // Only the last batch counts, because no checksum covers the offsets.
 		if err := l.eachHeader(name, func(h batchscan.Header) { next = h.Last + 1 }); err != nil {
 			return err
+		}
+		// The last offset can be wrong too. A rewrite unlists the later segments that it replaces before it creates a .swap file, so a listed one must stay.
+		if i, _ := slices.BinarySearch(l.list.bases, base+1); i < len(l.list.bases) {
+			next = min(next, l.list.bases[i])
 		}
 		first, end = min(first, base), max(end, next)
 	}
