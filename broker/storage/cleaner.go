@@ -378,7 +378,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
-	if err := errors.Join(l.unlist(replaced), l.unrecord(group)); err != nil {
+	if err := errors.Join(l.unlistReplaced(replaced), l.unrecord(group)); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}

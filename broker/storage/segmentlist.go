@@ -177,6 +177,20 @@ func (l *Log) unlist(segments []*segment) error {
 	return l.replaceList()
 }
 
+// unlistReplaced is unlist for the segments that a swap replaces, which recovery would keep if the file still listed them. It also repeats a write that has
+// failed for an earlier attempt. Retention does without that, so that it can free space on a full disk.
+func (l *Log) unlistReplaced(segments []*segment) error {
+	if err := l.unlist(segments); err != nil || len(segments) == 0 {
+		return err
+	}
+	l.list.mu.Lock()
+	defer l.list.mu.Unlock()
+	if !l.list.dirty {
+		return nil
+	}
+	return l.replaceList()
+}
+
 // replaceList durably replaces the previous list. l.list.mu must be held. If it cannot write the new list, it removes the previous one, so that retention
 // works on a full disk. A list with a gap is never removed.
 func (l *Log) replaceList() error {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"syscall"
@@ -85,6 +86,35 @@ func TestSegmentListOnFullDisk(t *testing.T) {
 	must(t, l.Flush())
 	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
 		t.Errorf("the flush did not restore the list: %q, %v", text, err)
+	}
+}
+
+// Recovery keeps a listed segment beside the swap that replaces it, so the file must have changed first, even if an earlier attempt has failed to write it.
+func TestMergedSegmentsAreUnlistedBeforeTheSwap(t *testing.T) {
+	mem, full, attempt, swaps := pebblevfs.NewMem(), false, 0, 0
+	l := listedLog(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		switch {
+		case full && op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, segmentListFile):
+			return syscall.ENOSPC
+		case attempt == 2 && strings.HasSuffix(op.Path, logfile.Cleaned):
+			full = false
+		}
+		if op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, logfile.Log+logfile.Cleaned) {
+			swaps++
+			if text, err := logfile.Read(mem, "/orders-3/"+segmentListFile); err != nil || strings.Contains(string(text), "segment 2\n") {
+				t.Errorf("the list is %q, %v before the swap", text, err)
+			}
+		}
+		return nil
+	})))
+	must(t, l.MarkGap(7))
+	full = true
+	for attempt = 1; attempt <= 2; attempt++ {
+		r := DirtyRange{First: 0, End: 6}
+		_, _, err := l.Compact(t.Context(), r, CleanerOptions{KeyMemory: 1 << 20}, func(context.Context, int) error { return nil }, testNow)
+		if full != (err != nil) || swaps != attempt-1 {
+			t.Fatalf("attempt %d: got %d swaps and error %v", attempt, swaps, err)
+		}
 	}
 }
 
