@@ -24,7 +24,11 @@ const (
 	probeContent = "kvorum writes and reads this object to check the bucket.\n"
 )
 
-var errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
+var (
+	errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
+	// errUnchecked is the state at startup. Otherwise a restart would hide an outage, or wrong credentials, until the first check has failed.
+	errUnchecked = errors.New("the first check since the broker started has not ended")
+)
 
 // prober checks whether the bucket is available, so that health checks also detect an outage or expired credentials while there is nothing to copy. It
 // writes its object only at startup and after a failure, because writes cost more than reads and accumulate in a versioned bucket.
@@ -37,9 +41,7 @@ type prober struct {
 
 // probeState is the result of the latest check.
 type probeState struct {
-	// startedAt is the time at which the check started, or zero until the first check has ended.
-	startedAt time.Time
-	err       error
+	err error
 	// reachable is true if the bucket responds to reads, which a full bucket still does.
 	reachable bool
 	// misplaced is the error of the latest check that found the location to be wrong, until a later check confirms it. An outage does not clear it.
@@ -50,7 +52,7 @@ type probeState struct {
 
 func newProber(cfg Config) *prober {
 	p := &prober{cfg: cfg, wake: make(chan struct{}, 1), sharers: sharers{found: map[kafka.BrokerID]bool{}}}
-	p.state.Store(new(probeState))
+	p.state.Store(&probeState{err: errUnchecked})
 	return p
 }
 
@@ -59,7 +61,7 @@ func (p *prober) key(id kafka.BrokerID) string {
 	return fmt.Sprintf("%skvorum/probe/%d", p.cfg.Objects.Prefix, id)
 }
 
-// err returns why the bucket is unavailable, or nil if it is available or has not been checked yet.
+// err returns why the bucket is unavailable, or nil if it is available.
 func (p *prober) err() error {
 	s := p.state.Load()
 	if !s.deadline.IsZero() && time.Now().After(s.deadline) {
@@ -69,7 +71,7 @@ func (p *prober) err() error {
 }
 
 // up reports whether the bucket accepts uploads.
-func (p *prober) up() bool { return !p.state.Load().startedAt.IsZero() && p.err() == nil }
+func (p *prober) up() bool { return p.err() == nil }
 
 // reachable reports whether deletions may be attempted. They must not depend on writes, because only a deletion makes space in a full bucket.
 func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() != errProbeTimeout }
@@ -97,9 +99,9 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 		p.state.Store(&after)
 		err := after.err
 		switch {
-		case err != nil && before.err == nil:
+		case err != nil && (before.err == nil || before.err == errUnchecked):
 			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
-		case err == nil && (before.err != nil || before.startedAt.IsZero()):
+		case err == nil && before.err != nil:
 			p.cfg.Logger.Info("remote storage is available", "bucket", p.cfg.StoreName)
 		}
 		if write = err != nil; !clock.Sleep(ctx, retryInterval) {
@@ -119,7 +121,6 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 // check tests the access to the bucket, and then its location. A wrong location counts as unreachable, because a deletion there would succeed without
 // deleting the segment.
 func (p *prober) check(ctx context.Context, write bool, misplaced error, confirmLocation func(context.Context) error) probeState {
-	startedAt := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reachable, err := p.checkAccess(ctx, write)
@@ -141,7 +142,7 @@ func (p *prober) check(ctx context.Context, write bool, misplaced error, confirm
 	if err != nil && ctx.Err() != nil {
 		reachable, err = false, errProbeTimeout
 	}
-	return probeState{startedAt: startedAt, err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
+	return probeState{err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
 }
 
 // checkAccess reads the broker's probe object, and writes it if requested or if the read fails.

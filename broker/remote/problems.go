@@ -65,6 +65,8 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	switch owner, rejected := errors.AsType[*bucket.OwnerError](err); {
 	case rejected:
 		p.Kind, p.Remedy = problem.BucketPrefixShared, owner.Remedy
+	case errors.Is(err, errUnchecked):
+		p.Impact, p.Remedy = "the broker uploads no segments yet", fmt.Sprintf("wait for the check, which takes at most %s", probeTimeout)
 	case errors.Is(err, errNotShared):
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):

@@ -98,6 +98,25 @@ func TestHungBucketIsReported(t *testing.T) {
 	})
 }
 
+// A restart forgets an outage, and the first check can take as long as probeTimeout to find it again.
+func TestBucketIsUnavailableUntilItsFirstCheck(t *testing.T) {
+	t.Parallel()
+	withService(t, func(f *fixture) {
+		f.stop()
+		f.store.inject(func(context.Context, string, string) error { time.Sleep(2 * time.Second); return nil })
+		f.start()
+		time.Sleep(time.Second)
+		if p := f.expectProblem(problem.RemoteStorageUnavailable); !strings.Contains(p.Remedy, "wait") || f.service.Stats().BucketUp {
+			f.Errorf("the remedy is %q, and the statistics are %+v", p.Remedy, f.service.Stats())
+		}
+		f.store.inject(nil)
+		time.Sleep(2 * time.Second)
+		if f.expectProblem(""); !f.service.Stats().BucketUp {
+			f.Error("the bucket is not up after its first check")
+		}
+	})
+}
+
 func TestFailedUploadLeavesNoObjects(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {

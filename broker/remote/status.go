@@ -139,7 +139,7 @@ func (s *Service) Counts() map[string]Counts {
 // Stats returns the current state of the service.
 func (s *Service) Stats() Stats {
 	return Stats{
-		BucketUp: s.prober.err() == nil, RunningCopies: int(s.report.running[copyTask].Load()), RunningDeletions: int(s.report.running[expireTask].Load()),
+		BucketUp: s.prober.up(), RunningCopies: int(s.report.running[copyTask].Load()), RunningDeletions: int(s.report.running[expireTask].Load()),
 		CopyThrottled: time.Duration(s.throttle.waited.Load()),
 	}
 }
