@@ -27,7 +27,7 @@ const (
 var (
 	errProbeTimeout = fmt.Errorf("no response within %s", probeTimeout)
 	// errUnchecked is the state at startup. Otherwise a restart would hide an outage, or wrong credentials, until the first check has failed.
-	errUnchecked = errors.New("the first check since the broker started has not ended")
+	errUnchecked = errors.New("the first check has not finished")
 )
 
 // prober checks whether the bucket is available, so that health checks also detect an outage or expired credentials while there is nothing to copy. It

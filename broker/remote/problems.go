@@ -66,7 +66,8 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	case rejected:
 		p.Kind, p.Remedy = problem.BucketPrefixShared, owner.Remedy
 	case errors.Is(err, errUnchecked):
-		p.Impact, p.Remedy = "the broker uploads no segments yet", fmt.Sprintf("wait for the check, which takes at most %s", probeTimeout)
+		p.Summary = fmt.Sprintf("broker %d has not finished its first check of remote storage %s", s.cfg.Self, s.cfg.StoreName)
+		p.Impact, p.Remedy = "uploads and the retention of tiered partitions wait", fmt.Sprintf("wait for the check, which takes at most %s", probeTimeout)
 	case errors.Is(err, errNotShared):
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):

@@ -58,7 +58,7 @@ const (
 	SubscriptionUnsupported Kind = "subscription-unsupported"
 	// TelemetryForwardingFailed is a broker whose latest request to the OTLP receiver of client metrics failed.
 	TelemetryForwardingFailed Kind = "telemetry-forwarding-failed"
-	// RemoteStorageUnavailable is a broker that cannot reach the bucket of tiered storage.
+	// RemoteStorageUnavailable is a broker that cannot reach the bucket of tiered storage, or has not finished its first check of it.
 	RemoteStorageUnavailable Kind = "remote-storage-unavailable"
 	// RemoteStorageDenied is a broker whose credentials the bucket rejects.
 	RemoteStorageDenied Kind = "remote-storage-denied"
