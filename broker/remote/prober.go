@@ -99,7 +99,7 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 		p.state.Store(&after)
 		err := after.err
 		switch {
-		case err != nil && (before.err == nil || before.err == errUnchecked):
+		case err != nil && (before.err == nil || errors.Is(before.err, errUnchecked)):
 			p.cfg.Logger.Error("remote storage is unavailable", "bucket", p.cfg.StoreName, "error", err)
 		case err == nil && before.err != nil:
 			p.cfg.Logger.Info("remote storage is available", "bucket", p.cfg.StoreName)
