@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvorum/broker/remote/bucket"
@@ -103,14 +105,17 @@ func TestBucketIsUnavailableUntilItsFirstCheck(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {
 		f.stop()
-		f.store.inject(func(context.Context, string, string) error { time.Sleep(2 * time.Second); return nil })
+		released := make(chan struct{})
+		release := sync.OnceFunc(func() { close(released) })
+		defer release()
+		f.store.inject(func(context.Context, string, string) error { <-released; return nil })
 		f.start()
-		time.Sleep(time.Second)
+		synctest.Wait()
 		if p := f.expectProblem(problem.RemoteStorageUnavailable); !strings.Contains(p.Remedy, "wait") || f.service.Stats().BucketUp {
 			f.Errorf("the remedy is %q, and the statistics are %+v", p.Remedy, f.service.Stats())
 		}
-		f.store.inject(nil)
-		time.Sleep(2 * time.Second)
+		release()
+		synctest.Wait()
 		if f.expectProblem(""); !f.service.Stats().BucketUp {
 			f.Error("the bucket is not up after its first check")
 		}

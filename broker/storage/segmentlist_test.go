@@ -89,7 +89,7 @@ func TestSegmentListOnFullDisk(t *testing.T) {
 	}
 }
 
-// Recovery keeps a listed segment beside the swap that replaces it, so the file must have changed first, even if an earlier attempt has failed to write it.
+// Recovery retains a listed segment alongside the swap that replaces it, so the list must be written first, even after an earlier write has failed.
 func TestMergedSegmentsAreUnlistedBeforeTheSwap(t *testing.T) {
 	mem, full, attempt, swaps := pebblevfs.NewMem(), false, 0, 0
 	l := listedLog(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
