@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/internal/backoff"
 	"kvorum/listener/quota"
 	"kvorum/protocol"
 )
@@ -278,16 +279,18 @@ func (l *Listener) drop() {
 	}
 }
 
+var acceptBackoff = backoff.Schedule{Initial: 5 * time.Millisecond, Max: time.Second}
+
 // accept accepts connections until the socket is closed. At the connection limit it holds one accepted connection, and the others wait in the
 // kernel's backlog. If the process runs out of file descriptors, accept backs off and retries.
 func (l *Listener) accept(ctx context.Context) {
 	defer l.running.Done()
-	wait := time.Duration(0)
+	failures := 0
 	rate := quota.Meter{Window: quota.DefaultWindow}
 	for {
 		sock, err := l.sock.Accept()
 		if err == nil {
-			wait = 0
+			failures = 0
 			now := time.Now()
 			pause := l.cfg.Slots.pause(l.cfg.Privileged, now)
 			if rate.Bound = l.rateBound(); rate.Bound > 0 {
@@ -306,7 +309,8 @@ func (l *Listener) accept(ctx context.Context) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		wait = min(max(2*wait, 5*time.Millisecond), time.Second)
+		failures++
+		wait := acceptBackoff.Delay(failures)
 		l.cfg.Log.Info("accept failed", "error", err, "retry_in", wait)
 		if !l.pause(wait) {
 			return

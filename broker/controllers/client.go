@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/metadata/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -29,12 +31,8 @@ type Finder interface {
 	Stale(Leader)
 }
 
-const (
-	// retryBackoff is the delay before a failed request is retried (retry.backoff.ms in Apache Kafka's NodeToControllerChannelManager).
-	retryBackoff = 20 * time.Millisecond
-	// maxRetryBackoff caps the exponential backoff that starts at retryBackoff.
-	maxRetryBackoff = 500 * time.Millisecond
-)
+// retryBackoff delays the retry of a failed request. It starts at retry.backoff.ms of Apache Kafka's NodeToControllerChannelManager.
+var retryBackoff = backoff.Schedule{Initial: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // Client sends requests to the active controller over a bounded number of connections. A controller handles one request per connection at a time, so
 // the number of connections limits the number of in-flight requests. Client is safe for concurrent use.
@@ -106,9 +104,9 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 		return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), ctx.Err())
 	}
 	defer func() { <-c.slots }()
-	started, pause := time.Now(), retryBackoff
+	started := time.Now()
 	var last error
-	for {
+	for attempt := 1; ; attempt++ {
 		leader, err := c.leader(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), errors.Join(err, last))
@@ -123,10 +121,9 @@ func (c *Client) try(ctx context.Context, req kmsg.Request, note func() error) (
 		if c.silence != nil && c.silence() > forwardTimeout && time.Since(started) > minForwardTimeout {
 			return nil, &noController{c.options.ClientID, c.silence()}
 		}
-		if !clock.Sleep(ctx, pause) {
+		if !clock.Sleep(ctx, retryBackoff.Jittered(attempt, rand.Float64())) {
 			return nil, fmt.Errorf("send %s to the active controller: %w", protocol.Key(req.Key()), errors.Join(ctx.Err(), last))
 		}
-		pause = min(2*pause, maxRetryBackoff)
 	}
 }
 

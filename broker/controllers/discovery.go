@@ -2,6 +2,7 @@ package controllers
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -43,8 +44,7 @@ func (f *Discovery) RejectEpochs(rejects func(kafka.LeaderEpoch) bool) { f.rejec
 
 // Leader implements Finder.
 func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
-	pause := retryBackoff
-	for {
+	for attempt := 1; ; attempt++ {
 		known, round, mine := f.join()
 		if known != nil {
 			return *known, nil
@@ -64,10 +64,9 @@ func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
 		if known != nil {
 			return *known, nil
 		}
-		if !clock.Sleep(ctx, pause) {
+		if !clock.Sleep(ctx, retryBackoff.Jittered(attempt, rand.Float64())) {
 			return Leader{}, ctx.Err()
 		}
-		pause = min(2*pause, maxRetryBackoff)
 	}
 }
 

@@ -2,10 +2,12 @@ package controllers
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"kvorum/broker/metadata/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 )
@@ -38,20 +40,21 @@ func untilSuperseded(parent context.Context, finder Finder, requested Leader) (c
 func (f *Discovery) Successor(ctx context.Context, silent kafka.Endpoint, after kafka.LeaderEpoch) (Leader, bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	poll := backoff.Schedule{Initial: successorPollInterval, Max: retryBackoff.Max}
 	var requested sync.WaitGroup
 	for _, address := range f.quorum.Bootstrap {
 		if address == silent {
 			continue
 		}
 		requested.Go(func() {
-			for pause := successorPollInterval; ; pause = min(2*pause, maxRetryBackoff) {
+			for attempt := 1; ; attempt++ {
 				if l, err := f.probe(ctx, address); err == nil && l.ID >= 0 {
 					f.Learned(l)
 				}
 				if _, ok := f.laterLeader(silent, after); ok {
 					cancel()
 				}
-				if !clock.Sleep(ctx, pause) {
+				if !clock.Sleep(ctx, poll.Jittered(attempt, rand.Float64())) {
 					return
 				}
 			}

@@ -3,12 +3,14 @@ package mirroring
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/mirroring/core"
 	"kvorum/broker/mirroring/source"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -34,6 +36,9 @@ const (
 	maxThrottle = time.Minute
 )
 
+// retryBackoff starts short, so that a leader change is followed quickly, and grows, so that a source that is down gets few connection attempts.
+var retryBackoff = backoff.Schedule{Initial: 50 * time.Millisecond, Max: 2 * time.Second}
+
 // fetcher fetches partitions of one mirror from one source broker, over one connection. Its loop owns all fields except routes.
 type fetcher struct {
 	router *router
@@ -42,9 +47,12 @@ type fetcher struct {
 	stop   context.CancelFunc
 
 	conn    *link.Conn // nil if there is no connection
-	retry   backoff
 	session session
 	states  map[kafka.TopicPartition]*fetchState
+	// failures counts the consecutive failures of the connection.
+	failures int
+	// jitter is drawn once per exchange, so that the partitions that fail in one response are retried in one request.
+	jitter float64
 	// names maps the source's topic IDs to names. byName is true if some topic has no ID.
 	names  map[kafka.TopicID]string
 	byName bool
@@ -86,6 +94,7 @@ func (f *fetcher) run(ctx context.Context) {
 		default:
 		}
 		start := time.Now()
+		f.jitter = rand.Float64()
 		idle, err := f.exchange(ctx)
 		if err != nil && ctx.Err() == nil {
 			idle = f.recover(err, min(time.Since(start), source.RequestTimeout))
@@ -151,7 +160,8 @@ func (f *fetcher) enqueue(s *fetchState) {
 
 // postpone delays a partition after an error.
 func (f *fetcher) postpone(s *fetchState) {
-	s.notBefore = time.Now().Add(s.retry.next())
+	s.failures++
+	s.notBefore = time.Now().Add(retryBackoff.Jittered(s.failures, f.jitter))
 	f.enqueue(s)
 }
 
@@ -186,7 +196,7 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 		return 0, err
 	}
 	f.requestedMs = now.UnixMilli()
-	pace := min(wait, minBackoff)
+	pace := min(wait, retryBackoff.Initial)
 	if len(locate) > 0 {
 		if err := f.locate(ctx, locate); err != nil || f.session.size == 0 {
 			return 0, err
@@ -306,7 +316,8 @@ func (f *fetcher) handleOversized(cause error) time.Duration {
 func (f *fetcher) reconnect() time.Duration {
 	f.disconnect()
 	f.resetSession()
-	return f.retry.next()
+	f.failures++
+	return retryBackoff.Jittered(f.failures, f.jitter)
 }
 
 func (f *fetcher) disconnect() {

@@ -29,7 +29,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 	default:
 		return sourceError(code)
 	}
-	f.retry.reset()
+	f.failures = 0
 	if resp.ThrottleMillis <= 0 { // A throttled response omits partitions that have changed.
 		f.respondedAt = now
 		if f.alone != nil && f.aloneAtEnd {
@@ -100,7 +100,7 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 		RequestedMs: f.requestedMs, Retention: f.retention[s.partition.name.Topic],
 	})
 	if ok {
-		s.retry.reset()
+		s.failures = 0
 	} else {
 		f.postpone(s)
 	}

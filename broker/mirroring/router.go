@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -83,8 +84,8 @@ func (r *router) run(ctx context.Context) {
 	defer r.cluster.Close()
 	defer r.running.Wait()
 	var partitions []*partition
-	// retry spaces the requests while they change no route. A partition that keeps failing would otherwise cause 20 requests per second.
-	var retry backoff
+	// The backoff grows with the number of requests since a route last changed. A partition that keeps failing would otherwise cause 20 requests per second.
+	requests := 0
 	var notBefore time.Time
 	timer := time.NewTimer(metadataInterval)
 	defer timer.Stop()
@@ -98,17 +99,18 @@ func (r *router) run(ctx context.Context) {
 			continue
 		case <-timer.C:
 		}
-		quiet, before := time.Since(notBefore) > maxBackoff, r.routes
+		quiet, before := time.Since(notBefore) > retryBackoff.Max, r.routes
 		complete := r.update(ctx, partitions)
 		if quiet && complete || !maps.Equal(before, r.routes) {
-			retry.reset()
+			requests = 0
 		}
-		delay := retry.next()
+		requests++
+		delay := retryBackoff.Jittered(requests, rand.Float64())
 		if notBefore = time.Now().Add(delay); complete {
 			delay = metadataInterval
 		}
 		timer.Reset(delay)
-		clock.Sleep(ctx, minBackoff) // Many images can arrive in quick succession.
+		clock.Sleep(ctx, retryBackoff.Initial) // Many images can arrive in quick succession.
 	}
 }
 

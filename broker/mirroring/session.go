@@ -18,7 +18,7 @@ type fetchState struct {
 	sent core.Request
 	// queued is true while the state is in the fetcher's queue.
 	queued    bool
-	retry     backoff
+	failures  int // consecutive failures of the partition
 	notBefore time.Time
 	// suspect is true if the partition must be fetched alone: either it was in a fetch whose response was too large, or it receives no records although
 	// it is behind.

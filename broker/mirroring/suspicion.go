@@ -83,7 +83,7 @@ func (p *partition) unchanged(r *route, end kafka.Offset, requestedMs int64) {
 
 // reportSuspicions sends the suspicions that partitions wait for, until ctx is done. A partition repeats its request with each retry.
 func (s *Service) reportSuspicions(ctx context.Context) {
-	for delay := minBackoff; clock.Sleep(ctx, delay); {
+	for delay := retryBackoff.Initial; clock.Sleep(ctx, delay); {
 		select {
 		case <-ctx.Done():
 			return
@@ -96,7 +96,7 @@ func (s *Service) reportSuspicions(ctx context.Context) {
 					mirror.SuspectPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, Suspicion: mirror.Suspicion{EndOffset: end}})
 			}
 		}
-		delay = minBackoff
+		delay = retryBackoff.Initial
 		for name, all := range byMirror {
 			for some := range slices.Chunk(all, mirror.MaxReported) {
 				if err := s.cfg.report(ctx, mirror.Report{Mirror: name, Suspects: some}); err != nil && ctx.Err() == nil {

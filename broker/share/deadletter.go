@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/batcher"
 	"kvorum/broker/share/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -71,10 +72,10 @@ const (
 	produceTimeout = 30 * time.Second
 	// A dead-letter write is attempted dlqAttempts times with exponential backoff and then abandoned. The record is not redelivered in either case
 	// (ShareGroupDLQStateManager).
-	dlqAttempts       = 5
-	dlqInitialBackoff = time.Second
-	dlqMaxBackoff     = 30 * time.Second
+	dlqAttempts = 5
 )
+
+var dlqBackoff = backoff.Schedule{Initial: time.Second, Max: 30 * time.Second}
 
 // WriteDeadLetter implements DeadLetterWriter.
 func (d *DeadLetters) WriteDeadLetter(ctx context.Context, k Key, from kafka.TopicPartition, letter core.DeadLetter) {
@@ -122,7 +123,6 @@ func (d *DeadLetters) topic(ctx context.Context, group string) (*image.Topic, er
 
 // deliver produces a batch to the dead-letter partition that corresponds to the source partition.
 func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.PartitionID, records []byte) (err error) {
-	pause := dlqInitialBackoff
 	for attempt := 1; ; {
 		moved := func() bool { return false }
 		var t *image.Topic
@@ -151,8 +151,8 @@ func (d *DeadLetters) deliver(ctx context.Context, k Key, source kafka.Partition
 			d.Failures.add(k.Group, 1)
 			return err
 		}
-		if batcher.Backoff(ctx, pause, moved) == nil {
-			attempt, pause = attempt+1, min(2*pause, dlqMaxBackoff)
+		if batcher.Backoff(ctx, dlqBackoff.Delay(attempt), moved) == nil {
+			attempt++
 		} else if ctx.Err() != nil {
 			d.Failures.add(k.Group, 1)
 			return err

@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
@@ -68,10 +69,10 @@ func New(cfg Config) *Collector {
 // Run makes passes until ctx is done.
 func (c *Collector) Run(ctx context.Context) {
 	var due time.Time
-	interval, count := minInterval, 0
+	interval, passes, count := backoff.Schedule{Initial: minInterval, Max: maxInterval}, 0, 0
 	for clock.Sleep(ctx, minInterval) {
 		if now := len(c.cfg.Dirs.Strays()); now != count {
-			interval, count, due = minInterval, now, time.Time{}
+			passes, count, due = 0, now, time.Time{}
 		}
 		if c.cfg.Image().At().Offset < 0 || time.Now().Before(due) {
 			continue
@@ -81,7 +82,8 @@ func (c *Collector) Run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			c.cfg.Logger.Warn("cannot finish the check of stray and retained logs, will retry", "error", err)
 		}
-		due, interval = time.Now().Add(interval), min(2*interval, maxInterval)
+		passes++
+		due = time.Now().Add(interval.Delay(passes))
 	}
 }
 

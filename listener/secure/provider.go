@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"kvorum/config"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/filewait"
 	"kvorum/security/jwt"
@@ -110,7 +111,7 @@ func (p *provider) watch(ctx context.Context) {
 	if p.keys.Load() == nil {
 		pause = 0
 	}
-	for backoff := time.Duration(0); ; {
+	for failures := 0; ; {
 		timer := time.NewTimer(pause)
 		select {
 		case <-ctx.Done():
@@ -128,22 +129,22 @@ func (p *provider) watch(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		pause, backoff = p.nextDelay(err, backoff)
+		pause, failures = p.nextDelay(err, failures)
 		if !clock.Sleep(ctx, minRefreshInterval) {
 			return
 		}
 	}
 }
 
-// nextDelay records the result of a fetch, and returns the delay before the next fetch and the new backoff. backoff is the delay after the previous
-// failure, or 0 after a success. Only the first failure and the recovery are logged.
-func (p *provider) nextDelay(err error, backoff time.Duration) (pause, next time.Duration) {
+// nextDelay records the result of a fetch that follows the given number of consecutive failures. It returns the delay before the next fetch and the
+// new number of failures. Only the first failure and the recovery are logged.
+func (p *provider) nextDelay(err error, failures int) (time.Duration, int) {
 	switch {
-	case err == nil && backoff > 0:
+	case err == nil && failures > 0:
 		p.log.Info("fetching the OAuth provider's JWKS has recovered")
-	case err != nil && backoff == 0 && p.lacksKeys():
+	case err != nil && failures == 0 && p.lacksKeys():
 		p.log.Error("failed to fetch the OAuth provider's JWKS; no token can be validated until a retry succeeds", "error", err)
-	case err != nil && backoff == 0:
+	case err != nil && failures == 0:
 		p.log.Warn("failed to fetch the OAuth provider's JWKS; keeping the previous keys", "error", err)
 	}
 	if err == nil {
@@ -151,8 +152,8 @@ func (p *provider) nextDelay(err error, backoff time.Duration) (pause, next time
 		return p.interval(), 0
 	}
 	p.failure.Store(&err)
-	next = max(min(max(2*backoff, p.settings.Backoff), p.settings.MaxBackoff), time.Millisecond)
-	return next, next
+	retry := backoff.Schedule{Initial: max(p.settings.Backoff, time.Millisecond), Max: max(p.settings.MaxBackoff, time.Millisecond)}
+	return retry.Delay(failures + 1), failures + 1
 }
 
 // interval returns the time between periodic fetches.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
 
@@ -35,11 +36,11 @@ func (s State) String() string {
 	}[s]
 }
 
-const (
-	initialRetryBackoff = 100 * time.Millisecond // same initial backoff as KRaftMigrationDriver
-	maxRetryBackoff     = 5 * time.Second        // shorter than Apache Kafka's minute, because an operator is waiting
-	pollInterval        = 500 * time.Millisecond // interval between small ZooKeeper reads while waiting for brokers
-)
+// retryBackoff starts at the same delay as KRaftMigrationDriver. Its maximum is shorter than Apache Kafka's minute, because an operator is waiting.
+var retryBackoff = backoff.Schedule{Initial: 100 * time.Millisecond, Max: 5 * time.Second}
+
+// pollInterval is the interval between small ZooKeeper reads while waiting for brokers.
+const pollInterval = 500 * time.Millisecond
 
 // Driver is the migration state machine of one controller. The zero value is Inactive. It is not safe for concurrent use.
 type Driver struct {
@@ -47,15 +48,15 @@ type Driver struct {
 	epoch             kafka.LeaderEpoch // epoch in which this controller is the leader
 	log               Log
 	zookeeper         ZooKeeper
-	zookeeperRead     bool // the zookeeper field was read in this epoch
-	claimed           bool // this controller has claimed ZooKeeper in this epoch
-	busy              bool // an Action is in progress
-	waiting           bool // a Retry is scheduled
-	onCommand         bool // wait for the operator's start command before claiming ZooKeeper
-	started           bool // the operator has sent the start command in this epoch
-	rollbackRequested bool // the operator has requested a rollback
-	force             bool // rollback from Stopped, which overrides another controller's claim
-	retry             time.Duration
+	zookeeperRead     bool         // the zookeeper field was read in this epoch
+	claimed           bool         // this controller has claimed ZooKeeper in this epoch
+	busy              bool         // an Action is in progress
+	waiting           bool         // a Retry is scheduled
+	onCommand         bool         // wait for the operator's start command before claiming ZooKeeper
+	started           bool         // the operator has sent the start command in this epoch
+	rollbackRequested bool         // the operator has requested a rollback
+	force             bool         // rollback from Stopped, which overrides another controller's claim
+	failures          int          // consecutive failed actions
 	written           kafka.Offset // last offset written to ZooKeeper in this epoch
 	reason            string       // why the state is Stopped
 }
@@ -143,7 +144,8 @@ func (d *Driver) done(e Done) []Effect {
 	}
 	if e.Failed {
 		d.zookeeperRead = d.claimed // until the claim succeeds, ZooKeeper may change and must be reread
-		return d.retryAfter(min(max(2*d.retry, initialRetryBackoff), maxRetryBackoff))
+		d.waiting, d.failures = true, d.failures+1
+		return []Effect{RetryIn{After: retryBackoff.Delay(d.failures), Epoch: d.epoch}}
 	}
 	switch d.state {
 	case WaitForBrokers, WaitForStart:
@@ -156,10 +158,10 @@ func (d *Driver) done(e Done) []Effect {
 		return nil
 	case Syncing, DualWrite:
 		d.written = e.Written
-		d.state, d.retry = DualWrite, 0
+		d.state, d.failures = DualWrite, 0
 		return append([]Effect{Publish{Offset: e.Written}}, d.next()...)
 	}
-	d.retry = 0
+	d.failures = 0
 	return d.next()
 }
 
@@ -274,11 +276,6 @@ func (d *Driver) awaited() []kafka.BrokerID {
 func (d *Driver) act(s State, k ActionKind) []Effect {
 	d.state, d.busy = s, true
 	return []Effect{Action{Kind: k, Epoch: d.epoch, Force: d.force}}
-}
-
-func (d *Driver) retryAfter(after time.Duration) []Effect {
-	d.waiting, d.retry = true, after
-	return []Effect{RetryIn{After: after, Epoch: d.epoch}}
 }
 
 func (d *Driver) stop(reason string) { d.state, d.reason = Stopped, reason }

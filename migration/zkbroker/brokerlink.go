@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -18,11 +20,11 @@ import (
 	"kvorum/security/link"
 )
 
+// retryBackoff delays the next attempt after a failure. A request usually fails because the broker is restarting, which takes seconds, or is about to
+// be fenced.
+var retryBackoff = backoff.Schedule{Initial: 50 * time.Millisecond, Max: time.Second}
+
 const (
-	// minBackoff and maxBackoff limit the delay after a failure. A request usually fails because the broker is restarting, which takes seconds, or is
-	// about to be fenced.
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = time.Second
 	// handoverPause is the time that a broker gets to finish its last request to the deposed controller. No response reveals when it has done so. The
 	// controller rejects the request without any I/O, but a broker on a saturated machine needs 400 ms to reconnect and get that response.
 	handoverPause = time.Second
@@ -68,7 +70,7 @@ func (t *brokerLink) run(ctx context.Context) {
 // catchUp retries until the broker has the latest image, and returns false if the link must stop. Each attempt rebuilds the requests from the last
 // acknowledged image and the latest image. The requests carry state rather than deltas, so a broker can safely receive one twice.
 func (t *brokerLink) catchUp(ctx context.Context) bool {
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		im := t.images.take()
 		err := t.sendImage(ctx, im)
 		if ctx.Err() != nil {
@@ -85,7 +87,7 @@ func (t *brokerLink) catchUp(ctx context.Context) bool {
 			<-ctx.Done() // keeps the status available
 			return false
 		}
-		if !clock.Sleep(ctx, backoff) {
+		if !clock.Sleep(ctx, retryBackoff.Jittered(attempt, rand.Float64())) {
 			return false
 		}
 	}

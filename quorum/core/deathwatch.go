@@ -3,7 +3,9 @@ package core
 import (
 	"math/bits"
 	"slices"
+	"time"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/metadatalog/image"
@@ -34,16 +36,16 @@ const (
 	// noContactIntervalMs is the interval between dials of a broker that has not contacted this controller yet. It must be shorter than the heartbeat
 	// interval (2 s by default), or dialing would be slower than waiting for the heartbeat.
 	noContactIntervalMs = 250
-	// startupBackoffMs is the initial delay after a dial that did not reach all listeners of a broker, which may still be starting. The delay doubles
-	// each time. After maxStartupDials retries, only heartbeats trigger further dials.
-	startupBackoffMs = 100
-	maxStartupDials  = 5
-	// maxSurveyDoublings limits the same delay on a standby controller to about 7 minutes.
-	maxSurveyDoublings = 12
+	// maxStartupDials is the number of retries with startupBackoff, after which only heartbeats trigger further dials.
+	maxStartupDials = 5
 	// maxListeners limits the number of listeners to dial. A broker with more listeners, which does not occur in practice, is fenced only by session
 	// expiry.
 	maxListeners = 16
 )
+
+// startupBackoff delays the next dial after one that did not reach all listeners of a broker, which may still be starting. Only a standby controller
+// retries often enough to reach the maximum of about 7 minutes.
+var startupBackoff = backoff.Schedule{Initial: 100 * time.Millisecond, Max: 100 * time.Millisecond << 12}
 
 // deathWatch detects crashed brokers. It is owned by the core and has no clock or I/O. The zero value watches no brokers. It has at most one entry
 // per registered broker.
@@ -90,7 +92,7 @@ func (w *deathWatch) survey(img *image.Image, nowMs int64, self kafka.NodeID) {
 			continue
 		}
 		if known := w.watch(b); !known.allReached() && known.dial == 0 && known.dueMs == 0 {
-			known.dueMs = nowMs + startupBackoffMs<<min(known.startupDials, maxSurveyDoublings)
+			known.dueMs = nowMs + startupBackoff.Delay(known.startupDials+1).Milliseconds()
 		}
 	}
 }
@@ -289,8 +291,8 @@ func (b *watchedBroker) scheduleDial(nowMs int64) {
 	case b.noContact:
 		b.dueMs = nowMs + noContactIntervalMs
 	case !b.allReached() && b.startupDials < maxStartupDials:
-		b.dueMs = nowMs + startupBackoffMs<<b.startupDials
 		b.startupDials++
+		b.dueMs = nowMs + startupBackoff.Delay(b.startupDials).Milliseconds()
 	}
 }
 

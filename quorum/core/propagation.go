@@ -3,7 +3,9 @@ package core
 import (
 	"cmp"
 	"slices"
+	"time"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -25,8 +27,6 @@ const (
 	// eagerProbes is how many times an unresponsive broker is probed at intervals of eagerPauseMs. An Apache Kafka broker opens its listeners some time
 	// after it is unfenced.
 	eagerProbes, eagerPauseMs = 50, 100
-	// minProbeBackoffMs and maxProbeBackoffMs are the initial and maximum backoff after the eager probes have failed.
-	minProbeBackoffMs, maxProbeBackoffMs = 5_000, 60_000
 	// maxLate is the number of consecutive waits in which a broker's probed offset may lag its fetch offset. After that, the responses are assumed to
 	// come from another process, such as a broker of another cluster at the same address.
 	maxLate = 3
@@ -34,6 +34,9 @@ const (
 	// still heartbeats while its disk is full or hung would delay every change by the maximum wait.
 	maxStuck = 3
 )
+
+// probeBackoff applies after the eager probes have failed.
+var probeBackoff = backoff.Schedule{Initial: 5 * time.Second, Max: time.Minute}
 
 // observedBroker is a registered broker and its probe state.
 type observedBroker struct {
@@ -308,8 +311,8 @@ func (c *Core) probeFailed(b *observedBroker, why string) {
 	c.changed = c.changed || b.answers
 	b.answers = false
 	b.dueMs = c.now + eagerPauseMs
-	if late := b.failures - eagerProbes; late >= 0 {
-		b.dueMs = c.now + min(maxProbeBackoffMs, int64(minProbeBackoffMs)<<min(late, 4))
+	if b.failures >= eagerProbes {
+		b.dueMs = c.now + probeBackoff.Delay(b.failures-eagerProbes+1).Milliseconds()
 	}
 }
 

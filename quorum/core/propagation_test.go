@@ -83,8 +83,8 @@ func TestProbeFailures(t *testing.T) {
 		t.Errorf("the second probe came after %d ms", times[1]-times[0])
 	}
 	last := len(times) - 1
-	if gap := times[last] - times[last-1]; gap != maxProbeBackoffMs || b.answers {
-		t.Errorf("final probe interval is %d ms, want %d", gap, maxProbeBackoffMs)
+	if gap := times[last] - times[last-1]; gap != probeBackoff.Max.Milliseconds() || b.answers {
+		t.Errorf("final probe interval is %d ms, want %d", gap, probeBackoff.Max.Milliseconds())
 	}
 	if names["A"] < eagerProbes/2 || names["B"] < eagerProbes/2 {
 		t.Errorf("got probes per endpoint %v", names)

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"kvorum/config/jaas"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/filewait"
 	"kvorum/internal/textfile"
@@ -216,11 +217,13 @@ func (c *credentials) get(ctx context.Context) (string, error) {
 		return c.token, nil
 	}
 	start := time.Now()
-	for pause := initialBackoff; ; pause *= 2 {
+	retry := backoff.Schedule{Initial: initialBackoff, Max: maxRetryTime}
+	for attempt := 1; ; attempt++ {
 		err := c.renew(ctx)
 		if err == nil {
 			return c.token, nil
 		}
+		pause := retry.Delay(attempt)
 		if final := (*PermanentError)(nil); errors.As(err, &final) || time.Since(start)+pause > maxRetryTime || !clock.Sleep(ctx, pause) {
 			return "", err
 		}

@@ -3,6 +3,7 @@ package group
 import (
 	"cmp"
 	"context"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +12,7 @@ import (
 	"kvorum/broker/coordinator/group/core/share"
 	sharestate "kvorum/broker/coordinator/share/core"
 	logcore "kvorum/broker/coordinator/statelog/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -262,9 +264,10 @@ func (g *Groups) initialize(ctx context.Context, p kafka.PartitionID, task share
 // deliver submits an event to a partition and retries until the event is written. It returns false if this broker is no longer the coordinator or if
 // ctx is done first.
 func (g *Groups) deliver(ctx context.Context, p kafka.PartitionID, e logcore.Event) bool {
-	for backoff := 10 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+	retry := backoff.Schedule{Initial: 10 * time.Millisecond, Max: time.Second}
+	for attempt := 1; ; attempt++ {
 		_, code := g.Submit(ctx, p, logcore.Request{Event: e})
-		if code == errcode.None || code == errcode.NotCoordinator || !clock.Sleep(ctx, backoff) {
+		if code == errcode.None || code == errcode.NotCoordinator || !clock.Sleep(ctx, retry.Jittered(attempt, rand.Float64())) {
 			return code == errcode.None
 		}
 	}

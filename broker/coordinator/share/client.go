@@ -2,21 +2,24 @@ package share
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"kvorum/broker/batcher"
 	"kvorum/broker/coordinator/share/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
 
+// retryBackoff stays short, because a coordinator that is being elected or is loading its log becomes available after anything from tens of
+// milliseconds to several seconds.
+var retryBackoff = backoff.Schedule{Initial: 10 * time.Millisecond, Max: 100 * time.Millisecond}
+
 const (
-	// A coordinator that is being elected or is loading its log becomes available after anything from tens of milliseconds to several seconds.
-	initialBackoff = 10 * time.Millisecond
-	maxBackoff     = 100 * time.Millisecond
 	// retryTimeout limits the total time spent retrying, because an admin client may be waiting for the response.
 	retryTimeout = 20 * time.Second
 	// requestTimeout limits one request.
@@ -65,9 +68,9 @@ func (c *Client) Ask(ctx context.Context, ops []core.Op) []core.Result {
 			results[i].Err = errcode.CoordinatorNotAvailable.Err()
 		}
 	}
-	for backoff := initialBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		left = c.try(ctx, ops, results, left)
-		if len(left) == 0 || !clock.Sleep(ctx, backoff) {
+		if len(left) == 0 || !clock.Sleep(ctx, retryBackoff.Jittered(attempt, rand.Float64())) {
 			break
 		}
 	}

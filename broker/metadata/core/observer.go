@@ -3,10 +3,12 @@ package core
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
 
@@ -28,9 +30,9 @@ const maxTail = 16 << 20
 // MaxWaitMs is how long the leader may hold a Fetch (MAX_FETCH_WAIT_MS in KafkaRaftClient).
 const MaxWaitMs = 500
 
-// maxBackoffMs caps the retry backoff. It bounds how late a broker notices that the controllers are back, which delays the first topics created
+// maxBackoff caps the retry backoff. It bounds how late a broker notices that the controllers are back, which delays the first topics created
 // afterward.
-const maxBackoffMs = 250
+const maxBackoff = 250 * time.Millisecond
 
 // Observer decides how the metadata log is fetched. It acts as an observer of a KRaft quorum (see KafkaRaftClient) of either kvorum or Apache Kafka
 // controllers. It maintains two invariants whose violation would cause permanent damage:
@@ -187,5 +189,6 @@ func (c *Observer) backOff(nowMs int64) {
 	c.failing++
 	c.leader = Leader{ID: kafka.NoNode}
 	c.peers.controllerFailed(len(c.cfg.Quorum.Bootstrap))
-	c.dueMs = nowMs + min(c.cfg.BackoffMs<<min(c.failing-1, 6), maxBackoffMs)
+	retry := backoff.Schedule{Initial: time.Duration(c.cfg.BackoffMs) * time.Millisecond, Max: maxBackoff}
+	c.dueMs = nowMs + retry.Delay(c.failing).Milliseconds()
 }

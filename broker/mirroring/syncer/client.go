@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/security/link"
@@ -149,8 +151,11 @@ func forEach[T any](items iter.Seq[T], f func(T) error) error {
 
 // retry calls attempt until it returns true, with pauses that add up to at most budget.
 func retry(ctx context.Context, budget time.Duration, attempt func() (done bool)) {
-	const firstPause, maxPause = 10 * time.Millisecond, 250 * time.Millisecond
-	for pause := firstPause; !attempt() && pause <= budget && clock.Sleep(ctx, pause); pause = min(2*pause, maxPause) {
-		budget -= pause
+	pauses := backoff.Schedule{Initial: 10 * time.Millisecond, Max: 250 * time.Millisecond}
+	for failures := 1; !attempt(); failures++ {
+		pause := pauses.Jittered(failures, rand.Float64())
+		if budget -= pause; budget < 0 || !clock.Sleep(ctx, pause) {
+			return
+		}
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/batcher"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -20,13 +22,11 @@ const (
 	maxWait = 10 * time.Second
 	// maxFetchBytes and maxPartitionBytes limit the records in a Fetch response.
 	maxFetchBytes, maxPartitionBytes = 8 << 20, 1 << 20
-	// minBackoff and maxBackoff bound the delay before a retry.
-	minBackoff, maxBackoff = 20 * time.Millisecond, 2 * time.Second
 	// divergenceVersion is the first version of Fetch that detects truncation (KIP-595).
 	divergenceVersion = 12
 )
 
-func nextBackoff(last time.Duration) time.Duration { return min(max(2*last, minBackoff), maxBackoff) }
+var retryBackoff = backoff.Schedule{Initial: 20 * time.Millisecond, Max: 2 * time.Second}
 
 // assignment is what a fetcher reads: the shards that one registration of a broker leads.
 type assignment struct {
@@ -50,6 +50,8 @@ type fetcher struct {
 	leader     kafka.BrokerID
 	partitions []*fetchState
 	conn       batcher.Link
+	// jitter is drawn once per fetch, so that the partitions that fail together are retried in one request.
+	jitter float64
 }
 
 // fetchState is the fetcher's state for one partition. A partition that fails is left out of requests until retryAt, because its error would end every
@@ -58,7 +60,7 @@ type fetchState struct {
 	ledShard
 	// confirmed is true if the last fetch succeeded.
 	confirmed bool
-	backoff   time.Duration
+	failures  int
 	retryAt   time.Time
 }
 
@@ -70,6 +72,7 @@ func (c *Catalogs) fetch(ctx context.Context, leader kafka.BrokerID, a assignmen
 	}
 	defer f.disconnect()
 	for ctx.Err() == nil {
+		f.jitter = rand.Float64()
 		due, wait := f.due(time.Now())
 		if len(due) == 0 {
 			clock.Sleep(ctx, wait)
@@ -99,8 +102,8 @@ func (f *fetcher) due(now time.Time) (due []*fetchState, wait time.Duration) {
 }
 
 func (f *fetcher) fail(p *fetchState, err error) {
-	p.confirmed, p.backoff = false, nextBackoff(p.backoff)
-	p.retryAt = time.Now().Add(p.backoff)
+	p.confirmed, p.failures = false, p.failures+1
+	p.retryAt = time.Now().Add(retryBackoff.Jittered(p.failures, f.jitter))
 	p.failRead(fmt.Errorf("fetch from broker %d: %w", f.leader, err))
 }
 
@@ -193,7 +196,7 @@ func (f *fetcher) handle(ctx context.Context, p *fetchState, r *kmsg.FetchRespon
 		return fmt.Errorf("offset %d: %w", p.position().Offset, err)
 	}
 	p.confirm(p.epoch, kafka.Offset(r.HighWatermark))
-	p.confirmed, p.backoff = true, 0
+	p.confirmed, p.failures = true, 0
 	return nil
 }
 

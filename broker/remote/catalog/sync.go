@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -119,8 +119,7 @@ func (r route) awaitApplied(ctx context.Context, end kafka.Offset) error {
 
 // retry calls attempt with the current route until it succeeds or fails permanently, or until ctx is done.
 func (c *Catalogs) retry(ctx context.Context, p core.Partition, attempt func(route) error) error {
-	var backoff time.Duration
-	for {
+	for failures := 1; ; failures++ {
 		moved := func() bool { return false }
 		to, err := c.routeOf(p)
 		if err == nil {
@@ -129,9 +128,8 @@ func (c *Catalogs) retry(ctx context.Context, p core.Partition, attempt func(rou
 		if err == nil || permanent(err) {
 			return err
 		}
-		backoff = nextBackoff(backoff)
-		if errors.Is(batcher.Backoff(ctx, backoff, moved), batcher.ErrMoved) {
-			backoff = 0
+		if errors.Is(batcher.Backoff(ctx, retryBackoff.Jittered(failures, rand.Float64()), moved), batcher.ErrMoved) {
+			failures = 0
 		}
 		select {
 		case <-c.stopped:

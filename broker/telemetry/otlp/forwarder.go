@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/telemetry/core"
 	"kvorum/broker/telemetry/payload"
 	"kvorum/config"
+	"kvorum/internal/backoff"
 	"kvorum/internal/bounded/fair"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -32,15 +33,15 @@ const (
 	batchBytes = 1 << 20
 	// linger is how long the forwarder waits for more pushes after the first one.
 	linger = time.Second
-	// A batch is sent at most maxAttempts times. The backoff doubles from firstBackoff up to maxBackoff, which covers an outage of two minutes.
-	maxAttempts  = 9
-	firstBackoff = time.Second
-	maxBackoff   = 30 * time.Second
+	// A batch is sent at most maxAttempts times. With retryBackoff, that covers an outage of two minutes.
+	maxAttempts = 9
 	// flushTimeout limits how long a broker that is shutting down tries to send the queued pushes.
 	flushTimeout = 2 * time.Second
 	// problemTime is how long a failure is reported unless a later request succeeds. It exceeds the longest push interval.
 	problemTime = 10 * time.Minute
 )
+
+var retryBackoff = backoff.Schedule{Initial: time.Second, Max: 30 * time.Second}
 
 // Config holds the configuration and dependencies of a Forwarder.
 type Config struct {
@@ -185,7 +186,7 @@ func (f *Forwarder) nextBatch(body []byte, buffer *payload.Buffer) (_ []byte, pu
 // deliver sends a batch, and retries after temporary failures until stop is closed.
 func (f *Forwarder) deliver(ctx context.Context, stop <-chan struct{}, body []byte, pushes int64) {
 	request := compress(body)
-	for attempt, backoff := 1, firstBackoff; ; attempt, backoff = attempt+1, 2*backoff {
+	for attempt := 1; ; attempt++ {
 		r := f.post(ctx, request)
 		f.record(r, pushes)
 		if r.err == nil {
@@ -193,7 +194,7 @@ func (f *Forwarder) deliver(ctx context.Context, stop <-chan struct{}, body []by
 		}
 		if r.retriable && attempt < maxAttempts {
 			select {
-			case <-time.After(min(max(backoff, r.retryAfter), maxBackoff)):
+			case <-time.After(min(max(retryBackoff.Delay(attempt), r.retryAfter), retryBackoff.Max)):
 				continue
 			case <-stop:
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
+	"kvorum/internal/backoff"
 	"kvorum/quorum/raft/internal/membership"
 )
 
@@ -41,6 +42,7 @@ type route struct {
 	peerConn   *peerConn     // nil while disconnected
 	tried      time.Time     // when the last dial finished
 	pause      time.Duration // backoff after that dial, if longer than redialAfter
+	dials      int           // consecutive dials that reached the replica, but produced no lasting connection
 	lastLogged time.Time     // when the last failure was logged
 
 	committed uint64 // highest commit index in any outgoing Replicate message
@@ -130,7 +132,7 @@ func (r *route) connected(now time.Time, election bool) bool {
 		return false
 	}
 	conn, err := r.t.dialRaft(r.ctx, r.to, purposeMessages)
-	r.tried, r.pause = time.Now(), pauseAfter(r.pause, err)
+	r.recordDial(err)
 	if errors.Is(err, ErrRemoved) {
 		r.t.handler.RemovalReported()
 	}
@@ -145,12 +147,12 @@ func (r *route) connected(now time.Time, election bool) bool {
 	return true
 }
 
-// pauseAfter returns the backoff after a dial, given the previous backoff.
-func pauseAfter(before time.Duration, err error) time.Duration {
-	if unreachable(err) {
-		return 0
+// recordDial starts the backoff that follows a dial.
+func (r *route) recordDial(err error) {
+	if r.dials++; unreachable(err) {
+		r.dials = 0
 	}
-	return max(redialAfter, min(2*before, maxRedialAfter))
+	r.tried, r.pause = time.Now(), backoff.Schedule{Initial: redialAfter, Max: maxRedialAfter}.Delay(r.dials)
 }
 
 // logDialError logs why a replica is unreachable, at most once per logSuppressInterval.
@@ -167,7 +169,7 @@ func (r *route) disconnect() {
 	r.peerConn.conn.Close()
 	<-r.peerConn.ended
 	if time.Since(r.peerConn.began) > maxRedialAfter {
-		r.pause = 0
+		r.dials, r.pause = 0, 0
 	}
 	r.peerConn = nil
 }

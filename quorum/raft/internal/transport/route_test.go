@@ -47,7 +47,7 @@ func TestAnElectionDoesNotWaitForTheNextDial(t *testing.T) {
 
 func TestRedialBackoff(t *testing.T) {
 	const ms = time.Millisecond
-	var pause time.Duration
+	var r route
 	for i, step := range []struct {
 		err  error
 		want time.Duration
@@ -55,8 +55,8 @@ func TestRedialBackoff(t *testing.T) {
 		{nil, 50 * ms}, {nil, 100 * ms}, {ErrRemoved, 200 * ms}, {nil, 400 * ms}, {nil, 800 * ms}, {nil, time.Second}, {nil, time.Second},
 		{&net.OpError{Op: "dial"}, 0}, {errStarting, 0}, {nil, 50 * ms}, {nil, 100 * ms},
 	} {
-		if pause = pauseAfter(pause, step.err); pause != step.want {
-			t.Errorf("dial %d (%v): got backoff %v, want %v", i, step.err, pause, step.want)
+		if r.recordDial(step.err); r.pause != step.want {
+			t.Errorf("dial %d (%v): got backoff %v, want %v", i, step.err, r.pause, step.want)
 		}
 	}
 }
