@@ -6,11 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/batcher"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
 // endOffsets queries partition leaders for their end offsets (NetworkPartitionMetadataClient).
@@ -66,25 +65,17 @@ func (e *endOffsets) endOffset(ctx context.Context, tp kafka.TopicPartition) (ka
 
 // listEnds sends one ListOffsets request for the given partitions and stores the results in them.
 func listEnds(ctx context.Context, by batcher.Link, queries []*endQuery) error {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	byPartition := map[kafka.TopicPartition]*endQuery{}
+	var req listoffsets.Request
 	for _, e := range queries {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(e.Partition), -1, -1
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: e.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
-		byPartition[e.TopicPartition], e.err = e, errcode.UnknownServerError.Err()
+		req.Add(e.TopicPartition, kafka.NoEpoch, listoffsets.Latest)
 	}
-	body, err := by.Do(ctx, req)
+	results, err := req.Send(ctx, by.Do)
 	if err != nil {
 		return err
 	}
-	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			if e := byPartition[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; e != nil {
-				e.end, e.err = kafka.Offset(p.Offset), errcode.Code(p.ErrorCode).Err()
-			}
-		}
+	for _, e := range queries {
+		r := results[e.TopicPartition]
+		e.end, e.err = r.Offset, r.Code.Err()
 	}
 	return nil
 }

@@ -4,19 +4,17 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 	"kvorum/security/link"
 )
 
@@ -163,30 +161,18 @@ func (b *Broker) requestEnds(
 		return nil, err
 	}
 	defer c.Close()
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	sorted := slices.SortedFunc(maps.Keys(of), func(x, y kafka.TopicPartition) int { return strings.Compare(x.Topic, y.Topic) })
-	for _, tp := range sorted {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != tp.Topic {
-			topic := kmsg.NewListOffsetsRequestTopic()
-			topic.Topic = tp.Topic
-			req.Topics = append(req.Topics, topic)
-		}
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp = int32(tp.Partition), -1 // the latest offset
-		t := &req.Topics[len(req.Topics)-1]
-		t.Partitions = append(t.Partitions, p)
+	var req listoffsets.Request
+	for tp := range of {
+		req.Add(tp, kafka.NoEpoch, listoffsets.Latest)
 	}
-	resp, err := c.Do(ctx, req)
+	results, err := req.Send(ctx, c.Do)
 	if err != nil {
 		return nil, err
 	}
 	ends := make(map[kafka.TopicPartition]kafka.Offset, len(of))
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			if errcode.Code(p.ErrorCode) == errcode.None {
-				ends[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}] = kafka.Offset(p.Offset)
-			}
+	for tp, r := range results {
+		if r.Code == errcode.None {
+			ends[tp] = r.Offset
 		}
 	}
 	return ends, nil

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
 // handleFetch applies a Fetch response to the partitions. maxBytes is the limit of the request.
@@ -128,67 +129,44 @@ func (f *fetcher) reject(s *fetchState, code errcode.Code) {
 
 // locate requests the source's log start offsets and high watermarks of some partitions, or the offsets of the timestamps that they ask for.
 func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
-	starts, err := f.listOffsets(ctx, states, replica.Earliest)
+	starts, err := f.listOffsets(ctx, states, listoffsets.Earliest)
 	if err != nil {
 		return err
 	}
-	ends, err := f.listOffsets(ctx, states, replica.Latest)
+	ends, err := f.listOffsets(ctx, states, listoffsets.Latest)
 	if err != nil {
 		return err
 	}
 	for _, s := range states {
 		start, end := starts[s.partition.name], ends[s.partition.name]
 		switch {
-		case start == nil || end == nil:
+		case start.Omitted || end.Omitted:
 			f.reject(s, errcode.UnknownTopicOrPartition)
-		case start.ErrorCode != 0:
-			f.reject(s, errcode.Code(start.ErrorCode))
-		case end.ErrorCode != 0:
-			f.reject(s, errcode.Code(end.ErrorCode))
+		case start.Code != errcode.None:
+			f.reject(s, start.Code)
+		case end.Code != errcode.None:
+			f.reject(s, end.Code)
 		case s.planned.Kind == core.FindNewer:
-			s.partition.apply(s.route, func(c *core.Partition, l core.Log) { c.HandleNewer(l, kafka.Offset(end.Offset), end.Timestamp) })
+			s.partition.apply(s.route, func(c *core.Partition, l core.Log) { c.HandleNewer(l, end.Offset, end.TimestampMs) })
 			f.enqueue(s)
 		case start.Offset < 0 || end.Offset < start.Offset:
 			f.reject(s, errcode.OffsetNotAvailable)
 		default:
-			s.partition.apply(s.route, func(c *core.Partition, l core.Log) {
-				c.HandleOffsets(l, kafka.Offset(start.Offset), kafka.Offset(end.Offset))
-			})
+			s.partition.apply(s.route, func(c *core.Partition, l core.Log) { c.HandleOffsets(l, start.Offset, end.Offset) })
 			f.enqueue(s)
 		}
 	}
 	return nil
 }
 
-type listedOffsets map[kafka.TopicPartition]*kmsg.ListOffsetsResponseTopicPartition
-
-func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timestamp int64) (listedOffsets, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	topics := map[string]int{}
+func (f *fetcher) listOffsets(ctx context.Context, states []*fetchState, timestamp int64) (listoffsets.Results, error) {
+	var req listoffsets.Request
 	for _, s := range states {
-		name := s.partition.name
-		if _, found := topics[name.Topic]; !found {
-			topics[name.Topic] = len(req.Topics)
-			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic})
-		}
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(name.Partition), int32(s.epoch), timestamp
-		if s.planned.Kind == core.FindNewer && timestamp == replica.Latest {
-			p.Timestamp = s.planned.TimestampMs
-		}
-		t := &req.Topics[topics[name.Topic]]
-		t.Partitions = append(t.Partitions, p)
-	}
-	resp, err := f.send(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	found := listedOffsets{}
-	for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for i := range t.Partitions {
-			found[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(t.Partitions[i].Partition)}] = &t.Partitions[i]
+		if s.planned.Kind == core.FindNewer && timestamp == listoffsets.Latest {
+			req.Add(s.partition.name, s.epoch, s.planned.TimestampMs)
+		} else {
+			req.Add(s.partition.name, s.epoch, timestamp)
 		}
 	}
-	return found, nil
+	return req.Send(ctx, f.send)
 }

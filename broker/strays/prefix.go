@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
-	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
 // measuredPrefix describes the records of a stray that its leader lacks.
@@ -26,25 +26,17 @@ type measuredPrefix struct {
 
 // queryStarts fills in the leader's log start offsets.
 func (c *Collector) queryStarts(ctx context.Context, leader kafka.BrokerID, asked map[kafka.TopicPartition]*candidate) error {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
+	var req listoffsets.Request
 	for name, s := range asked {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.Timestamp, p.CurrentLeaderEpoch = int32(name.Partition), replica.Earliest, int32(s.state.LeaderEpoch)
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: name.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}})
+		req.Add(name, s.state.LeaderEpoch, listoffsets.Earliest)
 	}
-	body, err := c.request(ctx, leader, req)
-	if err != nil {
-		return err
-	}
-	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			if s := asked[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && p.ErrorCode == 0 {
-				s.leader.Start = kafka.Offset(p.Offset)
-			}
+	results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return c.request(ctx, leader, req) })
+	for name, r := range results {
+		if r.Code == errcode.None {
+			asked[name].leader.Start = r.Offset
 		}
 	}
-	return nil
+	return err
 }
 
 // measurePrefix describes the records of a stray below its leader's log start offset. It reads the stray again only if that offset has moved.

@@ -10,19 +10,20 @@ import (
 
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 	"kvorum/protocol/mirror"
 )
 
 // position selects the offset that ListOffsets returns.
 type position struct {
 	timestamp int64
-	isolation int8
+	committed bool
 }
 
 var (
-	logStart      = position{timestamp: -2}
-	highWatermark = position{timestamp: -1}
-	lastStable    = position{timestamp: -1, isolation: 1}
+	logStart      = position{timestamp: listoffsets.Earliest}
+	highWatermark = position{timestamp: listoffsets.Latest}
+	lastStable    = position{timestamp: listoffsets.Latest, committed: true}
 )
 
 // byLeader holds partitions by the address of their leader. The partitions of a topic are adjacent.
@@ -45,31 +46,19 @@ func (c *client) listOffsets(ctx context.Context, leaders byLeader, at position)
 	var mu sync.Mutex
 	found := map[kafka.TopicPartition]kafka.Offset{}
 	return found, forEach(maps.Keys(leaders), func(leader kafka.Endpoint) error {
-		req, requested := kmsg.NewPtrListOffsetsRequest(), map[kafka.TopicPartition]bool{}
-		req.ReplicaID, req.IsolationLevel = -1, at.isolation
-		for topic, numbers := range kafka.ByTopic(leaders[leader]) {
-			t := kmsg.ListOffsetsRequestTopic{Topic: topic}
-			for _, number := range numbers {
-				p := kmsg.NewListOffsetsRequestTopicPartition()
-				p.Partition, p.Timestamp = number, at.timestamp
-				t.Partitions, requested[partition(topic, number)] = append(t.Partitions, p), true
-			}
-			req.Topics = append(req.Topics, t)
+		req := listoffsets.Request{ReadCommitted: at.committed}
+		for _, tp := range leaders[leader] {
+			req.Add(tp, kafka.NoEpoch, at.timestamp)
 		}
-		body, err := c.do(ctx, leader, req)
-		if err != nil {
-			return err
-		}
+		results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return c.do(ctx, leader, req) })
 		mu.Lock()
 		defer mu.Unlock()
-		for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				if tp := partition(t.Topic, p.Partition); requested[tp] && p.ErrorCode == 0 && p.Offset >= 0 {
-					found[tp] = kafka.Offset(p.Offset)
-				}
+		for tp, r := range results {
+			if r.Found() {
+				found[tp] = r.Offset
 			}
 		}
-		return nil
+		return err
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
 const (
@@ -202,11 +203,13 @@ func (f *fetcher) handle(ctx context.Context, p *fetchState, r *kmsg.FetchRespon
 
 // seekToStart continues at the leader's log start offset. It always returns an error, so that a leader that keeps rejecting the offset causes a backoff.
 func (f *fetcher) seekToStart(ctx context.Context, p *fetchState) error {
-	body, err := f.do(ctx, listOffsetsRequest(earliest, []ledShard{p.ledShard}), 0)
+	var req listoffsets.Request
+	req.Add(p.topicPartition(), p.epoch, listoffsets.Earliest)
+	results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return f.do(ctx, req, 0) })
 	if err != nil {
 		return err
 	}
-	start, err := listedOffset(body, p.partition)
+	start, err := p.offsetIn(results)
 	if err != nil {
 		return err
 	}

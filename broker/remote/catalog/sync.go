@@ -7,16 +7,12 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/batcher"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
-
-// The special timestamps of a ListOffsets request.
-const latest, earliest = -1, -2
 
 // errRetry means that an attempt has to start over without having failed.
 var errRetry = errors.New("the metadata partition changed")
@@ -164,45 +160,35 @@ type endQuery struct {
 
 // listEnds answers all queries with one ListOffsets request.
 func listEnds(ctx context.Context, conn batcher.Link, queries []*endQuery) error {
+	var req listoffsets.Request
 	var distinct []ledShard
 	for _, q := range queries {
 		if !slices.ContainsFunc(distinct, func(s ledShard) bool { return s.partition == q.partition }) {
 			distinct = append(distinct, q.ledShard)
+			req.Add(q.topicPartition(), q.epoch, listoffsets.Latest)
 		}
 	}
-	body, err := conn.Do(ctx, listOffsetsRequest(latest, distinct))
+	results, err := req.Send(ctx, conn.Do)
 	if err != nil {
 		return err
 	}
 	for _, q := range queries {
-		if q.end, q.err = listedOffset(body, q.partition); !slices.Contains(distinct, q.ledShard) {
+		if q.end, q.err = q.offsetIn(results); !slices.Contains(distinct, q.ledShard) {
 			q.err = errRetry // The request named another leader epoch.
 		}
 	}
 	return nil
 }
 
-func listOffsetsRequest(timestamp int64, shards []ledShard) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = -1
-	topic := kmsg.ListOffsetsRequestTopic{Topic: Topic}
-	for _, s := range shards {
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(s.partition), int32(s.epoch), timestamp
-		topic.Partitions = append(topic.Partitions, p)
-	}
-	req.Topics = []kmsg.ListOffsetsRequestTopic{topic}
-	return req
+func (s *shard) topicPartition() kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: Topic, Partition: s.partition}
 }
 
-// listedOffset returns the result of one partition in a ListOffsets response.
-func listedOffset(body kmsg.Response, partition kafka.PartitionID) (kafka.Offset, error) {
-	for _, t := range body.(*kmsg.ListOffsetsResponse).Topics {
-		for _, p := range t.Partitions {
-			if kafka.PartitionID(p.Partition) == partition && (p.ErrorCode != 0 || p.Offset >= 0) {
-				return kafka.Offset(p.Offset), errcode.Code(p.ErrorCode).Err()
-			}
-		}
+// offsetIn returns the shard's offset in the results of a ListOffsets request.
+func (s *shard) offsetIn(results listoffsets.Results) (kafka.Offset, error) {
+	r := results[s.topicPartition()]
+	if r.Omitted || r.Code == errcode.None && !r.Found() {
+		return 0, fmt.Errorf("the ListOffsets response has no offset for partition %d", s.partition)
 	}
-	return 0, fmt.Errorf("the ListOffsets response has no offset for partition %d", partition)
+	return r.Offset, r.Code.Err()
 }
