@@ -11,6 +11,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 	"kvorum/quorum/core"
 	"kvorum/security/link"
 )
@@ -211,14 +212,10 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 		protocol.SetRelayedProblems(req, c.relayed())
 	}
 	protocol.SetWallClock(req, time.Now().UnixMilli())
-	part := kmsg.NewFetchRequestTopicPartition()
+	part := fetch.Add(req, fetch.MetadataLog)
 	part.CurrentLeaderEpoch = int32(state.Epoch)
 	part.FetchOffset = int64(c.log.Store().EndOffset())
 	part.LastFetchedEpoch = int32(c.log.Store().LastEpoch())
 	part.ReplicaDirectoryID = c.cfg.Core.DirectoryID
-	topic := kmsg.NewFetchRequestTopic()
-	topic.TopicID = kafka.MetadataTopicID
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
 	return req
 }

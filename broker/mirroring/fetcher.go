@@ -14,6 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/fetch"
 	"kvorum/security/link"
 )
 
@@ -47,7 +48,7 @@ type fetcher struct {
 	stop   context.CancelFunc
 
 	conn    *link.Conn // nil if there is no connection
-	session session
+	session fetch.Session[position]
 	states  map[kafka.TopicPartition]*fetchState
 	// failures counts the consecutive failures of the connection.
 	failures int
@@ -132,7 +133,7 @@ func (f *fetcher) assign(routes []*route) bool {
 		}
 		s := f.states[r.partition.name]
 		if s == nil || s.route != r {
-			s, changed = &fetchState{route: r}, true
+			s, changed = newFetchState(r), true
 		}
 		states[r.partition.name], f.names[r.topicID], f.byName = s, r.partition.name.Topic, f.byName || r.topicID.IsZero()
 	}
@@ -145,9 +146,10 @@ func (f *fetcher) assign(routes []*route) bool {
 // resetSession makes the next request a full one, which replaces the session. The order of the partitions varies, so that a source without sessions
 // does not always fill its response with the same ones.
 func (f *fetcher) resetSession() {
-	f.session, f.queue = session{id: f.session.id}, f.queue[:0]
+	f.session.Reset()
+	f.queue = f.queue[:0]
 	for _, s := range f.states {
-		s.sent, s.queued = core.Request{}, false
+		s.queued = false
 		f.enqueue(s)
 	}
 }
@@ -181,8 +183,8 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 		return min(delay, sweepInterval), nil
 	}
 	locate, wait := f.plan(now)
-	if f.session.size == 0 {
-		f.session = session{id: f.session.id} // The source still has the partitions that were removed.
+	if f.session.Len() == 0 {
+		f.session.Reset() // The source still has the partitions that were removed.
 		if len(locate) == 0 {
 			return wait, nil
 		}
@@ -198,12 +200,12 @@ func (f *fetcher) exchange(ctx context.Context) (idle time.Duration, err error) 
 	f.requestedMs = now.UnixMilli()
 	pace := min(wait, retryBackoff.Initial)
 	if len(locate) > 0 {
-		if err := f.locate(ctx, locate); err != nil || f.session.size == 0 {
+		if err := f.locate(ctx, locate); err != nil || f.session.Len() == 0 {
 			return 0, err
 		}
 		wait = 0
 	}
-	resp, err := f.send(ctx, f.session.request(wait, maxBytes, f.byName))
+	resp, err := f.send(ctx, f.fetchRequest(wait, maxBytes))
 	if _, tooLarge := errors.AsType[*protocol.FrameSizeError](err); tooLarge {
 		return f.handleOversized(err), nil
 	} else if err != nil {
@@ -222,9 +224,10 @@ func (f *fetcher) sweep(now time.Time) {
 	f.sweptAt = now
 	for _, s := range f.states {
 		s.partition.progress.delayed(f.throttledAt, f.limitedAt)
-		if s.sent.Kind == core.Fetch {
-			s.partition.progress.unchanged(s.sent.Offset, f.respondedAt)
-			s.partition.unchanged(s.route, s.sent.Offset, f.requestedMs)
+		if f.session.Contains(&s.cached) {
+			offset := s.cached.Position().Offset
+			s.partition.progress.unchanged(offset, f.respondedAt)
+			s.partition.unchanged(s.route, offset, f.requestedMs)
 		}
 		if unlimited && s.partition.sourceCompacts && s.planned.Kind == core.Fetch && s.planned == s.swept {
 			c := s.partition.progress.load()
@@ -260,16 +263,17 @@ func (f *fetcher) plan(now time.Time) (locate []*fetchState, wait time.Duration)
 			locate = append(locate, s)
 		}
 		if next.Kind != core.Fetch || next.held {
-			next.Request = core.Request{}
-		} else if s.suspect && f.alone == nil {
+			f.session.Forget(&s.cached)
+			continue
+		}
+		if s.suspect && f.alone == nil {
 			f.alone, f.aloneAtEnd = s, next.following
 		}
-		f.session.set(s, next.Request)
+		f.session.Set(&s.cached, position{next.Request, s.epoch})
 	}
 	if f.alone != nil {
-		request := f.alone.sent
 		f.resetSession()
-		f.session.set(f.alone, request)
+		f.session.Set(&f.alone.cached, f.alone.cached.Position())
 		wait = 0
 	}
 	return locate, wait
@@ -305,7 +309,7 @@ func (f *fetcher) handleOversized(cause error) time.Duration {
 		f.alone.partition.apply(f.alone.route, func(c *core.Partition, _ core.Log) { c.RejectBatch(cause) })
 	}
 	for _, s := range f.states {
-		s.suspect = s.suspect || f.reduced && f.alone == nil && s.sent.Kind == core.Fetch
+		s.suspect = s.suspect || f.reduced && f.alone == nil && f.session.Contains(&s.cached)
 		s.partition.apply(s.route, func(c *core.Partition, _ core.Log) { c.Interrupt() })
 	}
 	f.reduced = true

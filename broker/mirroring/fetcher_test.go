@@ -53,7 +53,7 @@ func TestOversizedResponseFirstLowersTheLimit(t *testing.T) {
 	f.assign([]*route{r})
 	s := f.states[r.partition.name]
 	for _, want := range []bool{false, true} {
-		f.session.set(s, core.Request{Kind: core.Fetch})
+		f.session.Set(&s.cached, position{Request: core.Request{Kind: core.Fetch}})
 		if f.handleOversized(errors.New("too large")); !f.reduced || s.suspect != want {
 			t.Errorf("reduced is %v and suspect is %v, want true and %v", f.reduced, s.suspect, want)
 		}

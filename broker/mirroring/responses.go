@@ -24,7 +24,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 	}
 	switch code := errcode.Code(resp.ErrorCode); {
 	case code == errcode.None:
-	case f.session.epoch > 0 && (code == errcode.FetchSessionIDNotFound || code == errcode.InvalidFetchSessionEpoch):
+	case f.session.Lost(code):
 		f.resetSession()
 		return nil
 	default:
@@ -46,7 +46,8 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			bytes += len(p.RecordBatches)
-			if s := f.states[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && s.sent.Kind == core.Fetch {
+			s := f.states[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]
+			if s != nil && f.session.Contains(&s.cached) {
 				if local := f.handlePartition(s, p, resp.ThrottleMillis > 0); local != nil {
 					appended[s] = local
 				}
@@ -68,7 +69,7 @@ func (f *fetcher) handleFetch(resp *kmsg.FetchResponse, maxBytes int) error {
 			s.partition.fail(s.route, err)
 		}
 	}
-	if f.session.advance(resp.SessionID); resp.SessionID == 0 {
+	if !f.session.Advance(resp.SessionID) {
 		f.resetSession()
 	}
 	return nil
@@ -95,7 +96,7 @@ func (f *fetcher) handlePartition(s *fetchState, p *kmsg.FetchResponseTopicParti
 		f.postpone(s)
 		return nil
 	}
-	local, ok := s.partition.fetched(s.route, s.sent, core.Response{
+	local, ok := s.partition.fetched(s.route, s.cached.Position().Request, core.Response{
 		LogStart: kafka.Offset(p.LogStartOffset), HighWatermark: kafka.Offset(p.HighWatermark), DivergingEnd: kafka.Offset(p.DivergingEpoch.EndOffset),
 		Records: p.RecordBatches, Exhaustive: s == f.alone && s.partition.sourceCompacts && !throttled,
 		RequestedMs: f.requestedMs, Retention: f.retention[s.partition.name.Topic],

@@ -21,6 +21,7 @@ import (
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 )
 
 const (
@@ -58,7 +59,7 @@ func Check(ctx context.Context, s *znode.Snapshot, broker kafka.BrokerID, send S
 		for batch := range slices.Chunk(left, replicasPerFetch) {
 			var codes map[partition]errcode.Code
 			if err == nil { // A failed request can leave the connection unusable.
-				codes, err = fetch(ctx, send, replicaID, batch)
+				codes, err = fetchCodes(ctx, send, replicaID, batch)
 			}
 			for i := range batch {
 				r := &batch[i]
@@ -109,18 +110,13 @@ type partition struct {
 	id    kafka.PartitionID
 }
 
-// fetch sends one Fetch request and returns the error code of each partition.
-func fetch(ctx context.Context, send Send, replicaID int32, replicas []migration.UnconfirmedReplica) (map[partition]errcode.Code, error) {
+// fetchCodes sends one Fetch request and returns the error code of each partition.
+func fetchCodes(ctx context.Context, send Send, replicaID int32, replicas []migration.UnconfirmedReplica) (map[partition]errcode.Code, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.ReplicaID, req.ReplicaState.ID, req.SessionEpoch = fetchVersion, replicaID, replicaID, -1
 	for _, r := range replicas {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != r.Topic {
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: r.Topic, TopicID: r.TopicID})
-		}
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.Partition, p.CurrentLeaderEpoch = int32(r.Partition), math.MaxInt32
-		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, p)
+		tp := kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+		fetch.Add(req, fetch.Key{TopicPartition: tp, TopicID: r.TopicID}).CurrentLeaderEpoch = math.MaxInt32
 	}
 	response, err := send(ctx, req)
 	if err != nil {

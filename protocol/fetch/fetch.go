@@ -17,6 +17,9 @@ type Key struct {
 	TopicID kafka.TopicID
 }
 
+// MetadataLog is the key of the cluster metadata log.
+var MetadataLog = Key{TopicPartition: kafka.TopicPartition{Topic: kafka.MetadataTopic}, TopicID: kafka.MetadataTopicID}
+
 // Add appends a partition to a request that uses no session, and returns the entry for the caller to complete. The pointer is valid until the next
 // call. Partitions of the same topic must be added consecutively.
 func Add(req *kmsg.FetchRequest, key Key) *kmsg.FetchRequestTopicPartition {

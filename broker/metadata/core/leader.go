@@ -7,6 +7,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/fetch"
 )
 
 // Quorum holds the controller addresses from a node's configuration.
@@ -67,11 +68,7 @@ func NewFetch(clusterID string) *kmsg.FetchRequest {
 	req.ClusterID = &clusterID
 	req.MaxBytes, req.SessionEpoch = 1, -1
 	req.ReplicaState.Epoch = -1
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.CurrentLeaderEpoch, part.LastFetchedEpoch, part.LogStartOffset = 0, 0, -1
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = kafka.MetadataTopic, kafka.MetadataTopicID
-	topic.Partitions = append(topic.Partitions, part)
-	req.Topics = append(req.Topics, topic)
+	part := fetch.Add(req, fetch.MetadataLog)
+	part.CurrentLeaderEpoch, part.LastFetchedEpoch = 0, 0
 	return req
 }

@@ -16,6 +16,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 	"kvorum/security/link"
 )
 
@@ -122,12 +123,9 @@ func (s *sampler) fetch(ctx context.Context, conn *link.Conn, cursors []cursor, 
 	req, offsets := kmsg.NewPtrFetchRequest(), map[kafka.TopicPartition]kafka.Offset{}
 	req.ReplicaID, req.MaxBytes, req.SessionEpoch = -1, maxBytes, -1
 	for _, c := range slices.SortedFunc(slices.Values(cursors), func(a, b cursor) int { return a.Compare(b.TopicPartition) }) {
-		if len(req.Topics) == 0 || req.Topics[len(req.Topics)-1].Topic != c.Topic {
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: c.Topic})
-		}
-		p, t := kmsg.NewFetchRequestTopicPartition(), &req.Topics[len(req.Topics)-1]
-		p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(c.Partition), int64(c.offset), min(maxBytes, sampledBytes)
-		t.Partitions, offsets[c.TopicPartition] = append(t.Partitions, p), c.offset
+		p := fetch.Add(req, fetch.Key{TopicPartition: c.TopicPartition})
+		p.FetchOffset, p.PartitionMaxBytes = int64(c.offset), min(maxBytes, sampledBytes)
+		offsets[c.TopicPartition] = c.offset
 	}
 	body, err := send(ctx, conn, source.Limit(req, source.LastNamedFetch))
 	if err != nil {

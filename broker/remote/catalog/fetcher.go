@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 	"kvorum/protocol/listoffsets"
 )
 
@@ -162,14 +163,11 @@ func fetchRequest(due []*fetchState, wait time.Duration) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.SessionEpoch = -1, -1
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxFetchBytes
-	topic := kmsg.FetchRequestTopic{Topic: Topic, TopicID: due[0].topicID}
 	for _, s := range due {
-		p, at := kmsg.NewFetchRequestTopicPartition(), s.position()
-		p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes = int32(s.partition), int32(s.epoch), maxPartitionBytes
+		p, at := fetch.Add(req, fetch.Key{TopicPartition: s.topicPartition(), TopicID: s.topicID}), s.position()
+		p.CurrentLeaderEpoch, p.PartitionMaxBytes = int32(s.epoch), maxPartitionBytes
 		p.FetchOffset, p.LastFetchedEpoch = int64(at.Offset), int32(at.Epoch)
-		topic.Partitions = append(topic.Partitions, p)
 	}
-	req.Topics = []kmsg.FetchRequestTopic{topic}
 	return req
 }
 
