@@ -20,6 +20,7 @@ func (x handler) Exchange(request membership.Exchange) membership.Exchange {
 func (x handler) IsRemoved(peer ReplicaID) bool      { return x.h.wasRemoved(peer) }
 func (x handler) RemovalReported()                   { wake(x.h.removal) }
 func (x handler) Disconnected(peer ReplicaID)        { x.h.lost(peer) }
+func (x handler) BeforeSnapshot()                    { x.h.machine.keepSnapshotDir() }
 func (x handler) Withdrawn() bool                    { return x.h.elig.lost.Load() }
 func (x handler) Outgoing(messages []raftpb.Message) { x.h.limitCommits(messages) }
 

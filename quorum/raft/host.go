@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -122,7 +121,6 @@ func New(cfg Config, store *metadatalog.Store) (*Host, error) {
 	h.transport = transport.New(transport.Config{
 		ClusterID: cfg.ClusterID, Self: h.self, Address: own.RaftAddress, Addresses: h.addresses, TLS: cfg.TLS, Renewed: cfg.Renewed,
 		Heartbeat: cfg.Timing.heartbeatInterval(), StallTimeout: cfg.stallTimeout, Logger: cfg.Logger,
-		BeforeSnapshot: func() { h.machine.keepSnapshotDir() },
 	}, handler{h})
 	h.elig = &eligibility{}
 	h.leads = newLeadership(h.id, h.nodeOf, h.elig)
@@ -251,14 +249,11 @@ func (h *Host) run() (err error) {
 			return err
 		}
 	}
-	defer func() { // dragonboat reports corruption by panicking
-		if r := recover(); r != nil {
-			err = fmt.Errorf("raft: the raft log in %s cannot be used: %w", h.cfg.raftDir(), unstable.Recovered(r))
-			if _, bug := r.(runtime.Error); !bug {
-				err = nodedir.AsCorrupt(err)
-			}
+	defer unstable.Catch(func(cause error, bug bool) { // dragonboat reports corruption by panicking
+		if err = fmt.Errorf("raft: the raft log in %s cannot be used: %w", h.cfg.raftDir(), cause); !bug {
+			err = nodedir.AsCorrupt(err)
 		}
-	}()
+	})
 	if h.node, err = dragonboat.NewNodeHost(h.nodeConfig()); err != nil {
 		return fmt.Errorf("raft: open the raft log in %s: %w", h.cfg.raftDir(), err)
 	}

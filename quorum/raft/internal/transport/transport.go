@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/quorum/raft/internal/membership"
+	"kvorum/quorum/raft/internal/unstable"
 )
 
 // Config identifies the local replica and describes how it reaches its peers.
@@ -36,8 +36,6 @@ type Config struct {
 	// StallTimeout is how long a peer may go without reading or acknowledging any bytes. Zero selects the default.
 	StallTimeout time.Duration
 	Logger       *slog.Logger
-	// BeforeSnapshot is called before the first chunk of a received snapshot is stored. It may be nil.
-	BeforeSnapshot func()
 }
 
 // Handler is the local replica as the Transport sees it. Its methods are called concurrently.
@@ -54,6 +52,8 @@ type Handler interface {
 	Withdrawn() bool
 	// Incoming returns the part of a validated batch that Raft receives. It may modify the batch. It is called only after Open.
 	Incoming(sender membership.ReplicaID, batch raftpb.MessageBatch, now time.Time) raftpb.MessageBatch
+	// BeforeSnapshot is called before the first chunk of a received snapshot is stored. It is called only after Open.
+	BeforeSnapshot()
 	// MaySend reports whether a message may be sent.
 	MaySend(m *raftpb.Message, now time.Time) bool
 	// Outgoing may modify messages right before they are written. It is called only after Open.
@@ -201,16 +201,14 @@ func (t *Transport) receive(sender membership.ReplicaID, p purpose, frame []byte
 
 // storeChunk passes a snapshot chunk to dragonboat, which panics if its snapshot directory is missing.
 func (t *Transport) storeChunk(c raftpb.Chunk) (err error) {
-	defer func() {
-		if r := recover(); r != nil {
-			if _, bug := r.(runtime.Error); bug {
-				panic(r)
-			}
-			err = fmt.Errorf("dragonboat cannot store the snapshot chunk: %v", r)
+	defer unstable.Catch(func(cause error, bug bool) {
+		if bug {
+			panic(cause)
 		}
-	}()
-	if c.ChunkId == 0 && t.cfg.BeforeSnapshot != nil {
-		t.cfg.BeforeSnapshot()
+		err = fmt.Errorf("dragonboat cannot store the snapshot chunk: %w", cause)
+	})
+	if c.ChunkId == 0 {
+		t.handler.BeforeSnapshot()
 	}
 	if !t.chunks(c) {
 		return errors.New("dragonboat rejected the snapshot chunk")

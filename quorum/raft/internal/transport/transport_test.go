@@ -43,6 +43,7 @@ func (testHandler) Exchange(membership.Exchange) membership.Exchange {
 	return membership.Exchange{Settled: true}
 }
 func (testHandler) IsRemoved(membership.ReplicaID) bool                       { return false }
+func (testHandler) BeforeSnapshot()                                           {}
 func (testHandler) RemovalReported()                                          {}
 func (testHandler) Disconnected(membership.ReplicaID)                         {}
 func (testHandler) Withdrawn() bool                                           { return false }
@@ -143,7 +144,7 @@ func TestSuccessorOrder(t *testing.T) {
 }
 
 func TestPanicWhileStoringAChunkIsAnError(t *testing.T) {
-	receiver := &Transport{chunks: func(raftpb.Chunk) bool { panic("no snapshot directory") }}
+	receiver := &Transport{handler: testHandler{}, chunks: func(raftpb.Chunk) bool { panic("no snapshot directory") }}
 	if err := receiver.storeChunk(raftpb.Chunk{}); err == nil || !strings.Contains(err.Error(), "no snapshot directory") {
 		t.Errorf("got %v, want the message of the panic", err)
 	}

@@ -3,6 +3,7 @@ package unstable
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 
 	"kvorum/metadatalog/nodedir"
@@ -51,6 +52,15 @@ func panicError(format string, args []any) error {
 		return Recovered(args[0])
 	}
 	return Recovered(fmt.Sprintf(format, args...))
+}
+
+// Catch recovers from a panic and passes it to handle as an error. It must be deferred directly. Dragonboat panics deliberately if its files are
+// missing or corrupt. bug is true if the runtime has panicked instead, for example on a nil pointer, which says nothing about the files.
+func Catch(handle func(cause error, bug bool)) {
+	if value := recover(); value != nil {
+		_, bug := value.(runtime.Error)
+		handle(Recovered(value), bug)
+	}
 }
 
 // Recovered converts the value of a panic to an error.
