@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
@@ -79,7 +80,7 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	layout := p.log.Layout()
 	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
 	for _, e := range copies {
-		err := a.verify(ctx, p.Partition, []core.Segment{e.Segment}) // The reader reports a defect.
+		err := a.runner.Bucket.Verify(ctx, p.Partition, e.Segment) // The reader reports a defect.
 		periodic.RemoteAudit.DoneIf(err == nil)
 		next, found = max(next, e.End), true
 	}
@@ -90,11 +91,11 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 // location is wrong, which the prober reports, or if another broker is deleting the segment. That broker records the deletion first, so a catalog that is
 // read to its end after the failure shows it.
 func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tasks.CatalogTimeout)
 	defer cancel()
 	if s.prober.read(ctx, s.cfg.Self) != nil || errors.Is(s.confirmHistory(ctx), errNoHistory) || s.cfg.Catalogs.Sync(ctx, p) != nil {
 		return false
 	}
-	finished, _ := s.isFinished(p, id)
+	finished, _ := s.runner.IsFinished(p, id)
 	return finished
 }

@@ -32,8 +32,7 @@ func TestUndeletableSegmentsDoNotBlockLaterOnes(t *testing.T) {
 			f.replica.log.SetHighWatermark(total + 1)
 			for at := range kafka.Offset(total) {
 				s := core.Segment{ID: core.SegmentID{1, byte(at)}, Start: at, Last: at, Size: 1, Epochs: []kafka.EpochStart{{Start: at}}}
-				f.must(f.service.record(f.Context(), orders, core.CopyStarted, s))
-				f.must(f.service.record(f.Context(), orders, core.CopyFinished, s))
+				f.addSegment(s)
 			}
 			if topicDeleted {
 				f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})

@@ -151,6 +151,14 @@ func (f *fixture) produce(segments, recordBytes int) {
 	}
 }
 
+// addSegment records the start and the end of a copy by this broker, without uploading anything.
+func (f *fixture) addSegment(s core.Segment) {
+	s.State, s.Broker, s.EventMs = core.CopyStarted, 1, time.Now().UnixMilli()
+	f.must(f.catalog.Append(f.Context(), core.Record{Type: core.SegmentAdded, Partition: orders, Segment: s}))
+	s.State = core.CopyFinished
+	f.must(f.catalog.Append(f.Context(), core.Record{Type: core.SegmentUpdated, Partition: orders, Segment: s}))
+}
+
 // expect waits, and then checks that the catalog and the bucket hold exactly the given number of segments, all finished.
 func (f *fixture) expect(wait time.Duration, segments int) {
 	f.Helper()

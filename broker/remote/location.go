@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/kafka"
 )
 
@@ -98,10 +99,10 @@ func (s *Service) findObject(ctx context.Context, key string) error {
 
 // wasDeleted reports whether another broker has deleted a segment that this broker's catalog still listed. That broker records the deletion first.
 func (s *Service) wasDeleted(ctx context.Context, p core.Partition, id core.SegmentID) bool {
-	ctx, cancel := context.WithTimeout(ctx, catalogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tasks.CatalogTimeout)
 	defer cancel()
 	_ = s.cfg.Catalogs.Sync(ctx, p) // If this fails, the segment counts as missing, which only postpones uploads.
-	finished, loaded := s.isFinished(p, id)
+	finished, loaded := s.runner.IsFinished(p, id)
 	return loaded && !finished
 }
 

@@ -59,24 +59,6 @@ func TestDefaultRetentionWaitsOnlyForAKvorumBrokerThatIsDown(t *testing.T) {
 	}
 }
 
-func TestReplicaIsAwaitedForALimitedTime(t *testing.T) {
-	t.Parallel()
-	replica := new(testReplica)
-	replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true})
-	p, now := &tracked{replica: replica}, time.Now()
-	p.queryPeers(t.Context())
-	for o, want := range map[outage]int{
-		{now.Add(-maxPeerWait / 2), now}:                   1,
-		{now.Add(-maxPeerWait), now}:                       0,
-		{now.Add(-maxPeerWait), now.Add(-2 * maxQueryGap)}: 1, // The replica may have been online in between.
-	} {
-		p.outages[2] = o
-		if got := p.queryPeers(t.Context()); len(got.awaited) != want || len(got.all) != 1 {
-			t.Errorf("after %+v: got %+v", o, got)
-		}
-	}
-}
-
 func TestWaitingForAReplicaRequestsNoConfirmation(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/bucket"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/problem"
 )
 
@@ -106,8 +107,8 @@ func (s *Service) incompleteFollowerProblem(p PartitionStatus) problem.Problem {
 
 func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem.Problem) {
 	name := p.Partition.TopicPartition.String()
-	copies := p.failures[copyTask]
-	if p.copying.stalled.Load() {
+	copies := p.failures[tasks.Copy]
+	if p.tasks.UploadStalled() {
 		copies = failure{errUploadStalled, reportAfterFailures}
 	}
 	if copies.count >= reportAfterFailures {
@@ -116,19 +117,19 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, copies.err),
 		})
 	}
-	if f := p.failures[alignTask]; f.count >= reportAfterFailures {
+	if f := p.failures[tasks.Align]; f.count >= reportAfterFailures {
 		all = append(all, problem.Problem{
 			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
 			Summary: fmt.Sprintf("broker %d cannot determine which segments of partition %s are uploaded: %v", s.cfg.Self, name, f.err),
 		})
 	}
-	if f := p.failures[releaseTask]; f.count >= reportAfterFailures {
+	if f := p.failures[tasks.Release]; f.count >= reportAfterFailures {
 		all = append(all, problem.Problem{
 			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
 			Summary: fmt.Sprintf("broker %d retains the local segments of partition %s: %v", s.cfg.Self, name, f.err),
 		})
 	}
-	if f := p.failures[expireTask]; f.count >= reportAfterPostponements || f.count >= reportAfterFailures && !errors.Is(f.err, errPostponed) {
+	if f := p.failures[tasks.Expire]; f.count >= reportAfterPostponements || f.count >= reportAfterFailures && !errors.Is(f.err, tasks.ErrPostponed) {
 		all = append(all, s.deletionProblem([]string{name}, f.err))
 	}
 	return all
@@ -136,7 +137,7 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 
 func (s *Service) deletionProblem(partitions []string, err error) problem.Problem {
 	return problem.Problem{
-		Kind: problem.RemoteDeletionFailing, Warning: errors.Is(err, errPostponed), Partitions: partitions,
+		Kind: problem.RemoteDeletionFailing, Warning: errors.Is(err, tasks.ErrPostponed), Partitions: partitions,
 		Summary: fmt.Sprintf("broker %d cannot delete remote segments: %v", s.cfg.Self, err),
 		Impact:  "expired or deleted records remain in the bucket", Remedy: "fix the cause; the broker keeps retrying",
 	}

@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -123,7 +124,7 @@ func TestSweepConfirmsTheLocation(t *testing.T) {
 		s.prober.state.Store(&probeState{reachable: true}) // The probe ran before the catalog was loaded.
 		deleted := leftover{core.Partition{TopicID: kafka.TopicID{8}}, true}
 		s.Purge(deleted.TopicID)
-		if err := s.sweepPartition(f.Context(), deleted, new(deletionCursor)); !errors.Is(err, errNoHistory) || f.segment(0).State != core.CopyFinished {
+		if err := s.sweepPartition(f.Context(), deleted, new(tasks.DeletionCursor)); !errors.Is(err, errNoHistory) || f.segment(0).State != core.CopyFinished {
 			f.Errorf("the sweep returned %v, and the segment is %+v", err, f.segment(0))
 		}
 	})

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 )
@@ -24,25 +24,14 @@ const (
 	releaseThreads = 16
 )
 
-// taskKind is a kind of work on a partition. A partition runs at most one task of each kind.
-type taskKind int
-
-const (
-	copyTask taskKind = iota
-	expireTask
-	alignTask
-	releaseTask
-	taskKinds
-)
-
 // scheduler is the loop that owns the state of the hosted partitions that are tiered or still have remote segments.
 type scheduler struct {
 	*Service
 	partitions map[Replica]*tracked
 	scannedAt  time.Time
 	// queues holds the partitions that wait for a free task slot. A partition rejoins at the back after each task, so a backlog cannot starve others.
-	queues  [taskKinds][]*tracked
-	running [taskKinds]int
+	queues  [tasks.Kinds][]*tracked
+	running [tasks.Kinds]int
 	tasks   sync.WaitGroup
 	ended   chan taskResult
 	disks   diskForecasts
@@ -52,20 +41,14 @@ type scheduler struct {
 type tracked struct {
 	replica Replica
 	name    core.Partition
+	tasks   *tasks.Partition
 	// seen is the state at the last evaluation, which took place at evaluatedAt.
 	seen        fingerprint
 	evaluatedAt time.Time
-	work        [taskKinds]taskState
+	work        [tasks.Kinds]taskState
 	dropped     bool
 	// missingSince is the time of the first of the latest evaluations that all found an offset in neither tier, or zero.
 	missingSince time.Time
-	// copying is the segment that the copy task uploads. The task sets it before the segment enters the catalog.
-	copying inFlight
-	// deletions and outages belong to the expire task.
-	deletions deletionCursor
-	outages   map[kafka.BrokerID]outage
-	// examined is the last attempt of the align task.
-	examined atomic.Pointer[alignment]
 }
 
 type taskState struct {
@@ -80,7 +63,7 @@ type taskState struct {
 
 type taskResult struct {
 	partition *tracked
-	kind      taskKind
+	kind      tasks.Kind
 	err       error
 }
 
@@ -135,7 +118,7 @@ func (s *scheduler) scan(now time.Time) {
 			continue
 		}
 		if next[r] = s.partitions[r]; next[r] == nil {
-			next[r] = &tracked{replica: r, name: name}
+			next[r] = &tracked{replica: r, name: name, tasks: tasks.NewPartition(s.runner, name, r)}
 		}
 	}
 	for r, t := range s.partitions {
@@ -168,8 +151,7 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()
-	// A new epoch alone does not cancel a copy, because a leader that stays leader keeps its records.
-	if cancel := t.work[copyTask].cancel; cancel != nil && (!f.leads || f.mode != core.Tiered || f.policy.CopyDisabled) {
+	if cancel := t.work[tasks.Copy].cancel; cancel != nil && tasks.CancelsCopy(f.leads, config) {
 		cancel()
 	}
 	if f != t.seen || now.Sub(t.evaluatedAt) >= s.cfg.Interval {
@@ -183,44 +165,23 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	}
 }
 
-// evaluate tells the log how much of it is remote, and looks for work. The catalog may be behind here, so each task decides again after it has
-// synchronized the catalog.
+// evaluate surveys a partition, notes the tasks that have work, and publishes the partition's status.
 func (s *scheduler) evaluate(t *tracked) {
-	r, ok := s.stateOf(t)
+	v, ok := t.tasks.Survey()
 	if !ok {
 		return
 	}
-	layout, config := r.layout, r.config
-	status := PartitionStatus{
-		Partition: t.name, Leader: r.leads, LogStart: layout.Start, LocalStart: layout.LocalStart(), CopiedEnd: kafka.NoOffset,
-		RetentionBytes: config.RetentionBytes, LocalRetentionBytes: config.LocalRetentionBytes, Usage: core.Usage{OldestUncopiedMs: -1},
-		log: r.log, copying: &t.copying, tiered: config.Tiered,
-	}
-	var copied kafka.EpochOffset
-	var copies, expires, aligns, missing bool
-	status.Loaded = s.cfg.Catalogs.View(t.name, func(c *core.Catalog) {
-		d := s.decide(t, c, r)
-		_, copies = d.nextCopy()
-		expires = d.selectExpiry().Pending(layout)
-		_, aligns = d.alignmentSource(t)
-		copied, status.Usage = c.LastCopied(layout), c.Usage(layout)
-		status.missingFrom, missing = c.FirstMissing(layout)
-		if oldest, ok := c.Find(layout, layout.Start); ok && r.leads && config.Tiered {
-			status.retentionBlocked = config.Retention().BlockedBy(oldest.Segment.MaxTimestampMs, d.nowMs)
-		}
-	})
-	if !missing {
+	if !v.Missing {
 		t.missingSince = time.Time{}
 	} else if t.missingSince.IsZero() {
 		t.missingSince = time.Now()
 	}
-	status.missingSince = t.missingSince
-	if status.Loaded && status.tiered {
-		status.CopiedEnd = copied.Offset
-		r.log.SetCopiedEnd(copied.Offset, copied.Epoch)
+	status := PartitionStatus{
+		Partition: t.name, Leader: v.Leads, Loaded: v.Loaded, LogStart: v.Layout.Start, LocalStart: v.Layout.LocalStart(), CopiedEnd: v.CopiedEnd,
+		RetentionBytes: v.Config.RetentionBytes, LocalRetentionBytes: v.Config.LocalRetentionBytes, Usage: v.Usage,
+		log: v.Log, tasks: t.tasks, tiered: v.Config.Tiered, retentionBlocked: v.RetentionBlocked, missingSince: t.missingSince, missingFrom: v.MissingFrom,
 	}
-	releases := status.Loaded && status.tiered && r.log.SelectedEnd() > layout.LocalStart()
-	for kind, wanted := range [taskKinds]bool{copyTask: copies, expireTask: expires, alignTask: aligns, releaseTask: releases} {
+	for kind, wanted := range v.Wanted {
 		w := &t.work[kind]
 		if w.wanted = wanted; !wanted {
 			w.err, w.failures = nil, 0
@@ -234,28 +195,33 @@ func (s *scheduler) evaluate(t *tracked) {
 // __remote_log_metadata. The other tasks wait only while the bucket is unreachable.
 func (s *scheduler) startTasks(ctx context.Context) {
 	tuning := s.tuning.Load()
-	possible := [taskKinds]bool{copyTask: s.prober.up(), expireTask: s.prober.reachable(), alignTask: s.prober.reachable(), releaseTask: s.prober.reachable()}
-	for kind, limit := range [taskKinds]int{copyTask: tuning.CopierThreads, expireTask: tuning.ExpirationThreads, alignTask: 1, releaseTask: releaseThreads} {
-		for len(s.queues[kind]) > 0 && s.running[kind] < limit && possible[kind] {
+	limits := [tasks.Kinds]int{tasks.Copy: tuning.CopierThreads, tasks.Expire: tuning.ExpirationThreads, tasks.Align: 1, tasks.Release: releaseThreads}
+	if !s.prober.up() {
+		limits[tasks.Copy] = 0
+	}
+	if !s.prober.reachable() {
+		limits[tasks.Expire], limits[tasks.Align], limits[tasks.Release] = 0, 0, 0
+	}
+	for kind, limit := range limits {
+		for len(s.queues[kind]) > 0 && s.running[kind] < limit {
 			t := s.queues[kind][0]
 			s.queues[kind], t.work[kind].queued = s.queues[kind][1:], false
 			if !t.dropped && t.work[kind].wanted {
-				s.start(ctx, t, taskKind(kind))
+				s.start(ctx, t, tasks.Kind(kind))
 			}
 		}
 		s.report.running[kind].Store(int32(s.running[kind]))
 	}
 }
 
-func (s *scheduler) start(ctx context.Context, t *tracked, kind taskKind) {
-	run := [taskKinds]func(context.Context, *tracked) error{copyTask: s.copyNext, expireTask: s.expire, alignTask: s.align, releaseTask: s.release}[kind]
+func (s *scheduler) start(ctx context.Context, t *tracked, kind tasks.Kind) {
 	taskCtx, cancel := context.WithCancel(ctx)
 	t.work[kind].cancel = cancel
 	s.running[kind]++
 	s.tasks.Go(func() {
 		defer cancel()
 		select {
-		case s.ended <- taskResult{t, kind, run(taskCtx, t)}:
+		case s.ended <- taskResult{t, kind, t.tasks.Run(taskCtx, kind)}:
 		case <-ctx.Done():
 		}
 	})
@@ -269,11 +235,11 @@ func (s *scheduler) finish(r taskResult) {
 	switch {
 	case r.err == nil:
 		w.err, w.failures = nil, 0
-	case errors.Is(r.err, context.Canceled), errors.Is(r.err, errNoWork), errors.Is(r.err, errCatalogLoading):
+	case errors.Is(r.err, context.Canceled), errors.Is(r.err, tasks.ErrNoWork), errors.Is(r.err, errCatalogLoading):
 		w.retryAt = now.Add(minBackoff)
-	case errors.Is(r.err, errPostponed):
+	case errors.Is(r.err, tasks.ErrPostponed):
 		limit := maxWaitBackoff
-		if errors.Is(r.err, errDefaultsDiffer) { // This lasts until an operator acts.
+		if errors.Is(r.err, tasks.ErrDefaultsDiffer) { // This lasts until an operator acts.
 			limit = maxBackoff
 		}
 		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), limit))

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
@@ -20,26 +21,26 @@ import (
 	"kvorum/metadatalog/image"
 )
 
+const (
+	// deleteBatch is the number of segments that one task deletes. The permission to delete is checked again before each batch.
+	deleteBatch = 100
+	// releaseBatch is the number of local segments that one task verifies. It is small, so that the deletion follows the verification closely.
+	releaseBatch = 16
+	// minSettleTime is the shortest time between the two deletions of an unfinished copy.
+	minSettleTime = 5 * time.Second
+)
+
 // Replica is a partition that this broker hosts. It is implemented by replica.Partition.
 type Replica interface {
+	tasks.Replica
 	Name() kafka.TopicPartition
 	TopicID() kafka.TopicID
-	// Log returns nil while the log is not open.
-	Log() *storage.Log
-	LeaderEpoch() (epoch kafka.LeaderEpoch, leads bool)
-	// AdvanceLogStart durably raises the log start offset. It fails unless this broker leads in the given epoch.
-	AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset) error
-	// KvorumReplicas returns the replicas that are not Apache Kafka brokers. Peers requests the state of the other replicas' logs.
-	KvorumReplicas() []kafka.BrokerID
-	Peers(ctx context.Context) []core.Peer
 }
 
 // Catalogs holds the remote segments of all partitions. It is implemented by catalog.Catalogs.
 type Catalogs interface {
-	View(p core.Partition, f func(*core.Catalog)) (loaded bool)
+	tasks.Catalogs
 	Version(p core.Partition) uint64
-	Sync(ctx context.Context, p core.Partition) error
-	Append(ctx context.Context, records ...core.Record) error
 	Partitions(metadataPartition kafka.PartitionID) []core.Partition
 }
 
@@ -94,6 +95,7 @@ type Config struct {
 type Service struct {
 	cfg      Config
 	tuning   atomic.Pointer[config.RemoteTuning]
+	runner   *tasks.Runner
 	throttle *throttle
 	prober   *prober
 	deleted  *deletedTopics
@@ -108,6 +110,12 @@ type Service struct {
 func New(cfg Config, tuning config.RemoteTuning) *Service {
 	s := &Service{cfg: cfg, throttle: newThrottle(cfg.CopyWindow), prober: newProber(cfg), deleted: loadDeletedTopics(cfg)}
 	s.report.partitions, s.report.counts = map[*tracked]PartitionStatus{}, map[string]Counts{}
+	s.runner = &tasks.Runner{
+		Self: cfg.Self, Catalogs: cfg.Catalogs, Bucket: segmentObjects{cfg.Reader, s}, Confirmed: cfg.Confirmed, Confirm: cfg.Confirm,
+		DeleteLocal: cfg.DeleteLocal, CountCopy: s.report.countCopy,
+		DeleteBatch: deleteBatch, ReleaseBatch: releaseBatch, SettleTime: max(cfg.Interval, minSettleTime),
+		Now: time.Now, WithTimeout: context.WithTimeout, Random: cfg.Random, Logger: cfg.Logger,
+	}
 	s.Tune(tuning)
 	return s
 }
@@ -160,15 +168,6 @@ func (s *Service) mayHaveSegments(t *image.Topic) bool {
 func (s *Service) hasSegments(p core.Partition) (has bool) {
 	s.cfg.Catalogs.View(p, func(c *core.Catalog) { has = c.Len() > 0 })
 	return has
-}
-
-// isFinished reports whether the catalog has a segment in state CopyFinished.
-func (s *Service) isFinished(p core.Partition, id core.SegmentID) (finished, loaded bool) {
-	loaded = s.cfg.Catalogs.View(p, func(c *core.Catalog) {
-		segment, ok := c.Segment(id)
-		finished = ok && segment.State == core.CopyFinished
-	})
-	return finished, loaded
 }
 
 // Hold postpones the deletion of a deleted topic's segments, because the topic is about to be restored.

@@ -288,7 +288,8 @@ func (f *fixture) inheritSegment() {
 	f.must(err)
 	defer sealed.Release()
 	_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: segment, Log: sealed}, object.Options{Prefix: "old/", ChunkSize: 1024})
-	f.must(errors.Join(err, f.service.record(f.Context(), orders, core.CopyStarted, segment), f.service.record(f.Context(), orders, core.CopyFinished, segment)))
+	f.must(err)
+	f.addSegment(segment)
 	f.start()
 }
 

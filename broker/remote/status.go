@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -29,8 +30,8 @@ type PartitionStatus struct {
 	// Err is the error of the last copy or deletion, if it failed and is still needed.
 	Err string
 
-	log     *storage.Log
-	copying *inFlight
+	log   *storage.Log
+	tasks *tasks.Partition
 	// tiered is false for a partition that only has segments left to delete.
 	tiered bool
 	// retentionBlocked is true if the oldest remote segment has a future timestamp.
@@ -38,7 +39,7 @@ type PartitionStatus struct {
 	// missingSince is the time since which the offset missingFrom has been in neither tier, or zero if no offset is missing.
 	missingSince time.Time
 	missingFrom  kafka.Offset
-	failures     [taskKinds]failure
+	failures     [tasks.Kinds]failure
 }
 
 // failure is the last error of a kind of task, and the number of consecutive errors.
@@ -66,7 +67,7 @@ type sweepResult struct {
 
 // report is what the loops and tasks publish for metrics and health checks.
 type report struct {
-	running [taskKinds]atomic.Int32
+	running [tasks.Kinds]atomic.Int32
 	swept   atomic.Pointer[sweepResult]
 
 	mu         sync.Mutex
@@ -103,6 +104,15 @@ func (r *report) count(topic string, add func(*Counts)) {
 	r.counts[topic] = c
 }
 
+func (r *report) countCopy(topic string, copiedBytes int64, failed bool) {
+	r.count(topic, func(c *Counts) {
+		c.CopyRequests++
+		if c.CopyBytes += copiedBytes; failed {
+			c.CopyErrors++
+		}
+	})
+}
+
 // statuses returns the tracked partitions, sorted by name.
 func (r *report) statuses() []PartitionStatus {
 	r.mu.Lock()
@@ -122,7 +132,7 @@ func (s *Service) Status() []PartitionStatus {
 	for i := range all {
 		p := &all[i]
 		p.LocalBytes = p.log.Size()
-		if err := cmp.Or(p.failures[copyTask].err, p.failures[expireTask].err, p.failures[releaseTask].err); err != nil {
+		if err := cmp.Or(p.failures[tasks.Copy].err, p.failures[tasks.Expire].err, p.failures[tasks.Release].err); err != nil {
 			p.Err = err.Error()
 		}
 	}
@@ -139,7 +149,7 @@ func (s *Service) Counts() map[string]Counts {
 // Stats returns the current state of the service.
 func (s *Service) Stats() Stats {
 	return Stats{
-		BucketUp: s.prober.up(), RunningCopies: int(s.report.running[copyTask].Load()), RunningDeletions: int(s.report.running[expireTask].Load()),
+		BucketUp: s.prober.up(), RunningCopies: int(s.report.running[tasks.Copy].Load()), RunningDeletions: int(s.report.running[tasks.Expire].Load()),
 		CopyThrottled: time.Duration(s.throttle.waited.Load()),
 	}
 }

@@ -3,13 +3,12 @@ package remote
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/internal/periodic"
 )
 
 // sweepInterval is the longest time between two searches for the segments of deleted topics.
@@ -25,7 +24,7 @@ type leftover struct {
 // sweep deletes the segments of deleted topics after their restore window, and retries until they are gone.
 func (s *Service) sweep(ctx context.Context) {
 	defer s.deleted.update(func(core.DeletedTopics) {}) // saves the remaining windows
-	var cursors map[core.Partition]deletionCursor       // only of the partitions whose last attempt failed
+	var cursors map[core.Partition]tasks.DeletionCursor // only of the partitions whose last attempt failed
 	for clock.Sleep(ctx, min(s.cfg.Interval, sweepInterval)) {
 		leftovers := s.leftovers()
 		absent := map[kafka.TopicID]bool{}
@@ -35,7 +34,7 @@ func (s *Service) sweep(ctx context.Context) {
 		s.deleted.advance(absent)
 		var result sweepResult
 		previous := cursors
-		cursors = map[core.Partition]deletionCursor{}
+		cursors = map[core.Partition]tasks.DeletionCursor{}
 		for _, l := range leftovers {
 			cursor := previous[l.Partition]
 			if s.deleted.verdict(l.TopicID, l.first) == core.Report && s.cfg.Confirmed() {
@@ -43,7 +42,6 @@ func (s *Service) sweep(ctx context.Context) {
 			} else if err := s.sweepPartition(ctx, l, &cursor); err != nil && ctx.Err() == nil {
 				s.cfg.Logger.Warn("cannot delete the remote segments of a deleted topic yet", "partition", l.TopicPartition.String(), "error", err)
 				result.failed, result.err = append(result.failed, l.Partition), err
-				cursor.advance(err)
 				cursors[l.Partition] = cursor
 			}
 		}
@@ -68,30 +66,12 @@ func (s *Service) leftovers() (all []leftover) {
 }
 
 // sweepPartition deletes a partition's segments in batches, for as long as the topic is due and has not been restored.
-func (s *Service) sweepPartition(ctx context.Context, l leftover, cursor *deletionCursor) error {
+func (s *Service) sweepPartition(ctx context.Context, l leftover, cursor *tasks.DeletionCursor) error {
 	due := func() bool {
 		return s.prober.reachable() && s.cfg.Confirmed() && s.deleted.verdict(l.TopicID, l.first) == core.Delete && s.cfg.Image().Topic(l.TopicID) == nil
 	}
-	if !due() {
-		return nil
-	}
-	var segments []core.Segment
-	s.cfg.Catalogs.View(l.Partition, func(c *core.Catalog) { segments = c.Sorted() })
-	for batch := range slices.Chunk(cursor.pending(s.withoutSpared(l.Partition, segments)), deleteBatch) {
-		// The latest probe may have run before the catalog was loaded, when it had no segments to look for.
-		if err := s.confirmLocation(ctx); errors.Is(err, errCatalogLoading) {
-			break
-		} else if err != nil {
-			return err
-		}
-		// The topic may have been restored while this broker was paused or cut off.
-		if _, err := s.confirm(ctx); err != nil || !due() {
-			return err
-		}
-		if err := s.deleteSegments(ctx, l.Partition, batch); err != nil {
-			return err
-		}
-		periodic.RemoteSweep.Done()
+	if err := s.runner.Sweep(ctx, l.Partition, cursor, due); !errors.Is(err, errCatalogLoading) {
+		return err
 	}
 	return nil
 }

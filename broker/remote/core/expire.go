@@ -14,7 +14,7 @@ import (
 //
 // Retention stops at the first segment that it retains, and at a hole.
 func (l Leader) NextStart(nowMs int64) kafka.Offset {
-	if planted.Is(planted.ExpireOnIncompleteCatalog) && !l.CatalogCurrent {
+	if planted.Is(planted.ExpireOnIncompleteCatalog) && l.Leads && l.Mode == Tiered {
 		if _, missing := l.Catalog.FirstMissing(l.Log); missing {
 			return l.Log.LocalStart()
 		}

@@ -4,6 +4,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	replica "kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/powerloss"
@@ -54,7 +55,7 @@ type broker struct {
 	copiesAll bool
 	catalog   catalogReader
 	tasks     [taskKinds]*task
-	copying   core.SegmentID
+	remote    *tasks.Partition
 }
 
 func (b *broker) up() bool    { return b.log != nil }
@@ -66,7 +67,7 @@ func (b *broker) clock() int64 { return b.w.Now + b.skewMs }
 // confirm waits until the broker has applied an image that the controller had after the call. The controller's clock then vouches for the true time.
 func (b *broker) confirm(t *task) bool {
 	since := b.w.Step
-	confirmed := t.await(func() bool { return b.confirmedStep > since })
+	confirmed := t.await(t.ctx, func() bool { return b.confirmedStep > since })
 	t.pause()
 	return confirmed
 }
@@ -91,6 +92,7 @@ func (b *broker) start() {
 	})
 	w.must(err)
 	b.log, b.ledTiered, b.defective = log, kafka.NoEpoch, map[core.SegmentID]bool{}
+	b.remote = b.newTasks()
 	log.ConfirmTopic()
 	w.Tracef("broker %d starts with %s", b.id, b.describe())
 	w.oracle.checkLocal(b)
@@ -110,9 +112,7 @@ func (b *broker) crash(event string) {
 	if b.up() { // The model has no delay for this checkpoint, which matters only to a log without a start file.
 		b.disk.logStart = b.log.LogStart()
 	}
-	if b.w.Chance(2) { // The catalog has no usable checkpoint.
-		b.catalog = catalogReader{}
-	}
+	b.revertCatalog()
 	b.log, b.follower, b.confirmedMs = nil, nil, 0
 	b.w.interrupt(&b.down, event)
 }

@@ -1,6 +1,12 @@
 package tiered
 
-import "kvorum/broker/remote/core"
+import (
+	"context"
+	"sync/atomic"
+
+	"kvorum/broker/remote/core"
+	"kvorum/broker/storage"
+)
 
 // objectsPerSegment counts the log, the indexes and the manifest. Each one takes its own request.
 const objectsPerSegment = 3
@@ -30,42 +36,33 @@ func newBucket(w *world) bucket {
 	return bucket{w: w, segments: map[core.SegmentID]*remoteSegment{}, lost: map[core.SegmentID]bool{}}
 }
 
-// request reports whether a request succeeded. A request that fails may still have taken effect.
-func (k *bucket) request(t *task, apply func()) bool {
-	t.pause()
+// request sends one request of the running task. A request that fails may still have taken effect.
+func (k *bucket) request(ctx context.Context, apply func()) error {
+	k.w.running.pause()
 	if k.outage.active() {
-		return false
+		return errInjected
 	}
-	failed := t.canceled || k.w.plan.flakyBucket && !k.w.Healing && k.w.Chance(15)
+	failed := ctx.Err() != nil || k.w.plan.flakyBucket && !k.w.Healing && k.w.Chance(15)
 	if !failed || k.w.Chance(2) {
 		apply()
 	}
-	return !failed
+	if failed {
+		return errInjected
+	}
+	return nil
 }
 
-func (k *bucket) put(t *task, id core.SegmentID, s *remoteSegment, object int) bool {
-	return k.request(t, func() {
-		// If the broker crashed now, nothing would delete the object.
-		if listed, ok := k.w.metadata.catalog.Segment(id); !ok || listed.State != core.CopyStarted {
-			k.w.Failf("NoOrphans", "an object of segment %x is written after the deletion of the segment has started", id[2:4])
-		}
-		k.segments[id], s.exists[object] = s, true
-	})
+func (k *bucket) put(id core.SegmentID, s *remoteSegment, object int) {
+	// If the broker crashed now, nothing would delete the object.
+	if listed, ok := k.w.metadata.catalog.Segment(id); !ok || listed.State != core.CopyStarted {
+		k.w.Failf("NoOrphans", "an object of segment %x is written after the deletion of the segment has started", id[2:4])
+	}
+	k.segments[id], s.exists[object] = s, true
 }
 
 func (k *bucket) get(t *task, id core.SegmentID) (s *remoteSegment, ok bool) {
-	ok = k.request(t, func() { s = k.segments[id] })
-	return s, ok && s.complete()
-}
-
-// delete deletes the objects of a segment, and stops at the first failure.
-func (k *bucket) delete(t *task, id core.SegmentID) bool {
-	for object := objectsPerSegment - 1; object >= 0; object-- {
-		if !k.request(t, func() { k.remove(id, object) }) {
-			return false
-		}
-	}
-	return true
+	err := k.request(t.ctx, func() { s = k.segments[id] })
+	return s, err == nil && s.complete()
 }
 
 func (k *bucket) remove(id core.SegmentID, object int) {
@@ -74,4 +71,67 @@ func (k *bucket) remove(id core.SegmentID, object int) {
 			delete(k.segments, id)
 		}
 	}
+}
+
+// bucketClient implements tasks.Bucket.
+type bucketClient struct{ *broker }
+
+func (b bucketClient) Reachable() bool                                  { return !b.w.bucket.outage.active() }
+func (b bucketClient) Defective(core.Partition) map[core.SegmentID]bool { return b.defective }
+func (b bucketClient) Protected(core.Partition, core.Segment) bool      { return false }
+
+// ConfirmLocation fails only if its request does. Half of the checks send none, so that a task also meets an outage in its later steps.
+func (b bucketClient) ConfirmLocation(ctx context.Context) error {
+	if b.w.Chance(2) {
+		return b.w.bucket.request(ctx, func() {})
+	}
+	b.w.running.pause()
+	return nil
+}
+
+func (b bucketClient) Upload(ctx context.Context, _ core.Partition, s core.Segment, files *storage.SealedSegment, _ *atomic.Bool) ([]byte, error) {
+	w, data := b.w, make([]byte, files.Size)
+	_, err := files.ReadAt(data, 0)
+	if err == nil {
+		content := &remoteSegment{records: w.oracle.identify(data), epochs: files.LeaderEpochs, snapshot: files.ProducerSnapshot}
+		for object := 0; object < objectsPerSegment && err == nil; object++ {
+			err = w.bucket.request(ctx, func() { w.bucket.put(s.ID, content, object) })
+		}
+	}
+	if err != nil {
+		w.Event("upload failed")
+	}
+	return nil, err
+}
+
+// Verify records the defect that it finds.
+func (b bucketClient) Verify(ctx context.Context, _ core.Partition, s core.Segment) error {
+	var exists bool
+	if err := b.w.bucket.request(ctx, func() { exists = b.w.bucket.segments[s.ID].complete() }); err != nil {
+		return err
+	}
+	if b.defective[s.ID] = !exists; !exists {
+		b.w.Event("local segment retained")
+		return errInjected
+	}
+	return nil
+}
+
+func (b bucketClient) LeaderEpochs(_ context.Context, _ core.Partition, s core.Segment) ([]byte, error) {
+	stored, ok := b.w.bucket.get(b.w.running, s.ID)
+	if !ok {
+		return nil, errInjected
+	}
+	b.w.Event("leader epochs downloaded")
+	return stored.epochs, nil
+}
+
+// Delete deletes the last object first, and stops at the first failure.
+func (b bucketClient) Delete(ctx context.Context, _ core.Partition, s core.Segment) error {
+	for object := objectsPerSegment - 1; object >= 0; object-- {
+		if err := b.w.bucket.request(ctx, func() { b.w.bucket.remove(s.ID, object) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }

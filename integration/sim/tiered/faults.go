@@ -195,6 +195,8 @@ func (w *world) toggleTiering() {
 
 var (
 	defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+	// ownRetentionConfig does not take retention.ms from the broker's defaults, so its leader can apply that limit while no other replica responds.
+	ownRetentionConfig = storage.NewLogConfig(config.Layers{}, map[string]string{"retention.ms": "-1"})
 	// onceDisabledConfig is the config of a topic on which remote.log.delete.on.disable remains set.
 	onceDisabledConfig = storage.NewLogConfig(config.Layers{}, map[string]string{"remote.log.delete.on.disable": "false"})
 )
@@ -210,7 +212,7 @@ func withTiering(c storage.LogConfig, tiered bool) storage.LogConfig {
 
 // randomConfig returns a tiered topic's config. A segment holds about eight records of about 85 bytes.
 func (w *world) randomConfig() storage.LogConfig {
-	c := defaultConfig
+	c := pick(w, defaultConfig, ownRetentionConfig)
 	c.Tiered, c.SegmentBytes, c.IndexIntervalBytes = true, pick[int64](w, 500, 700, 1000), 256
 	c.RetentionMs, c.RetentionBytes = pick[int64](w, -1, -1, 800, 2000), pick[int64](w, -1, -1, 1500, 4000)
 	c.LocalRetentionMs, c.LocalRetentionBytes = pick[int64](w, 150, 300, 700), pick[int64](w, -1, 600, 1200)

@@ -35,6 +35,7 @@ func (w *world) heal() {
 func (w *world) runUntil(conditions ...func() (problem string)) {
 	for deadline := w.Step + maxSettleSteps; ; {
 		w.restoreObjects()
+		w.unblockBootstrap()
 		problem := w.electLongest()
 		for i := 0; i < len(conditions) && problem == ""; i++ {
 			problem = conditions[i]()
@@ -64,6 +65,30 @@ func (w *world) passAllCopies() {
 	}
 	if b.log.ActiveBase() < b.log.LogEnd() {
 		w.must(b.log.Roll(w.Now))
+	}
+}
+
+// unblockBootstrap acts as a producer while the followers depend on one. After an unclean election, the record before the leader's first local segment can
+// be left in only a diverged segment. No follower may start after such a segment, so a follower without that record waits for the leader's next upload.
+func (w *world) unblockBootstrap() {
+	if w.controller.image.leader == kafka.NoLeader || !w.leader().leads() || w.Count("unclean election") == 0 {
+		return
+	}
+	b := w.leader()
+	last := b.log.LocalStart() - 1
+	if last < b.log.LogStart() || b.log.ActiveBase() > last+1 {
+		return
+	}
+	holders := w.metadata.catalog.StartingPoints(b.log.EpochAt(last), last)
+	if len(holders) > 0 && !slices.ContainsFunc(holders, func(s core.Segment) bool {
+		end := b.epochEnd(s.Epochs[len(s.Epochs)-1].Epoch)
+		return end.Epoch == s.Epochs[len(s.Epochs)-1].Epoch && end.Offset > s.Last
+	}) {
+		w.Event("bootstrap waits for an upload")
+		b.produce()
+		if b.log.ActiveBase() < b.log.LogEnd() {
+			w.must(b.log.Roll(w.Now))
+		}
 	}
 }
 

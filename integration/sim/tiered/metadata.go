@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"context"
 	"slices"
 
 	"kvorum/broker/remote/core"
@@ -74,7 +75,7 @@ func (m *metadataLog) step() {
 type catalogReader struct {
 	core.Catalog
 	applied int
-	// loaded is true if the broker has read the log to its end once.
+	// loaded is true if the broker has read the log to its end once, or has started from a checkpoint.
 	loaded bool
 }
 
@@ -89,27 +90,55 @@ func (b *broker) readCatalog() {
 	c.loaded = c.loaded || c.applied == len(m.records)
 }
 
-// syncCatalog waits until the broker has applied every record that was committed before the call.
-func (b *broker) syncCatalog(t *task) bool {
-	m := &b.w.metadata
-	if !t.await(func() bool { return !m.outage.active() }) {
-		return false
-	}
-	end := len(m.records)
-	return t.await(func() bool { return b.catalog.loaded && b.catalog.applied >= end })
-}
-
-// record appends a record for each segment, and waits until the broker has applied them. After a failure, the records may still be committed.
-func (b *broker) record(t *task, state core.State, segments ...core.Segment) bool {
-	t.pause()
-	records := make([]core.Record, len(segments))
-	for i, s := range segments {
-		s.State, s.Broker, s.EventMs = state, b.id, b.w.Now
-		if records[i] = (core.Record{Type: core.SegmentUpdated, Segment: s}); state == core.CopyStarted {
-			records[i].Type = core.SegmentAdded
+// revertCatalog leaves a stopped broker with the checkpoint of its catalog, which is current, outdated or unusable.
+func (b *broker) revertCatalog() {
+	w, c := b.w, &b.catalog
+	switch applied, loaded := c.applied, c.loaded; w.Rand.IntN(3) {
+	case 0:
+		*c = catalogReader{}
+	case 1:
+		w.Event("catalog checkpoint outdated")
+		*c = catalogReader{applied: w.Rand.IntN(applied + 1), loaded: loaded}
+		for _, r := range w.metadata.records[:c.applied] {
+			_ = c.Apply(r) // See readCatalog.
 		}
 	}
+}
+
+// catalogClient implements tasks.Catalogs.
+type catalogClient struct{ *broker }
+
+func (b catalogClient) View(_ core.Partition, f func(*core.Catalog)) (loaded bool) {
+	if b.catalog.loaded {
+		f(&b.catalog.Catalog)
+	}
+	return b.catalog.loaded
+}
+
+func (b catalogClient) Sync(ctx context.Context, _ core.Partition) error {
+	m, t := &b.w.metadata, b.w.running
+	if !t.await(ctx, func() bool { return !m.outage.active() }) {
+		return errInjected
+	}
+	end := len(m.records)
+	if !t.await(ctx, func() bool { return b.catalog.loaded && b.catalog.applied >= end }) {
+		return errInjected
+	}
+	t.pause()
+	t.enablings = b.w.Count("tiering enabled")
+	return nil
+}
+
+func (b catalogClient) Append(ctx context.Context, records ...core.Record) error {
+	t := b.w.running
+	for _, r := range records {
+		b.observeRecord(t, r.Segment)
+	}
+	t.pause()
 	sent := b.w.metadata.send(records)
-	sent.abandoned = !t.await(func() bool { return sent.end > 0 && b.catalog.applied >= sent.end })
-	return !sent.abandoned
+	if sent.abandoned = !t.await(ctx, func() bool { return sent.end > 0 && b.catalog.applied >= sent.end }); sent.abandoned {
+		return errInjected
+	}
+	t.pause()
+	return nil
 }

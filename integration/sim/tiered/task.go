@@ -1,33 +1,42 @@
 package tiered
 
 import (
+	"context"
 	"iter"
 
+	"kvorum/broker/remote/tasks"
 	"kvorum/integration/sim/internal/sched"
 )
 
-// taskKind is a kind of background work. A broker runs at most one task of each kind.
+// taskKind is a kind of background work. A broker runs at most one task of each kind. The kinds below tasks.Kinds are those of package tasks.
 type taskKind int
 
 const (
-	copyTask taskKind = iota
-	expireTask
-	bootstrapTask
-	releaseTask
+	copyTask    = taskKind(tasks.Copy)
+	expireTask  = taskKind(tasks.Expire)
+	releaseTask = taskKind(tasks.Release)
+)
+
+const (
+	bootstrapTask = taskKind(tasks.Kinds) + iota
 	untierTask
 	retentionTask
 	taskKinds
 )
 
-// task is a coroutine, so that its code has the same shape as the goroutine that it represents. Anything can happen while a task is paused.
+// task is a coroutine, so that it can run the code of a goroutine. Anything can happen while a task is paused.
 type task struct {
 	w        *world
 	next     func() (struct{}, bool)
 	stop     func()
 	yield    func(struct{}) bool
 	resumeAt int
-	// canceled corresponds to a canceled context.
-	canceled bool
+	ctx      context.Context
+	cancel   context.CancelFunc
+	// enablings is how often tiered storage had been enabled again when the task read the catalog to its end. confirmed is the image that a controller
+	// has confirmed for the task, or nil.
+	enablings int
+	confirmed *image
 }
 
 // taskStopped is the panic value that unwinds the task of a broker that has crashed.
@@ -35,6 +44,7 @@ type taskStopped struct{}
 
 func (b *broker) startTask(kind taskKind, run func(*task)) {
 	t := &task{w: b.w}
+	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			if p := recover(); p != nil && p != (taskStopped{}) {
@@ -51,6 +61,7 @@ func (b *broker) startTask(kind taskKind, run func(*task)) {
 func (b *broker) stepTasks() {
 	for kind, t := range b.tasks {
 		if t != nil && t.resumeAt <= b.w.Step && !b.w.Chance(4) {
+			b.w.running = t
 			if _, running := t.next(); !running {
 				b.tasks[kind] = nil
 			}
@@ -88,10 +99,10 @@ func (t *task) suspend() {
 // timeoutSteps limits each wait for __remote_log_metadata.
 const timeoutSteps = 20
 
-// await waits for a condition. It returns false after a timeout or if the task is canceled.
-func (t *task) await(done func() bool) bool {
+// await waits for a condition. It returns false after a timeout or if ctx is canceled.
+func (t *task) await(ctx context.Context, done func() bool) bool {
 	for deadline := t.w.Step + timeoutSteps; !done(); t.suspend() {
-		if t.canceled || t.w.Step > deadline {
+		if ctx.Err() != nil || t.w.Step > deadline {
 			return false
 		}
 	}

@@ -16,7 +16,7 @@ var events = []string{
 	"copy finished after its writer timed out", "record dropped by the catalog", "abandoned copy deleted",
 	"deposed leader uploaded", "deposed leader expired segments", "required bootstrap", "optional bootstrap",
 	"object lost", "local segment retained", "defective copy deleted", "retention held", "clock changed", "prefix copied", "leader waits for a longer replica",
-	"log start damaged", "prefix restored",
+	"log start damaged", "prefix restored", "catalog checkpoint outdated", "leader epochs downloaded",
 }
 
 // TestTieredSeeds runs KVORUM_SEEDS seeds (10 by default), starting at KVORUM_SEED.

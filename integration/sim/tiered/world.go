@@ -1,6 +1,8 @@
 package tiered
 
 import (
+	"math/rand/v2"
+
 	"kvorum/broker/remote/core"
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
@@ -23,6 +25,9 @@ type world struct {
 	metadata   metadataLog
 	bucket     bucket
 	oracle     oracle
+	// running is the task that was resumed last.
+	running    *task
+	segmentIDs *rand.ChaCha8
 }
 
 // Run runs one seed.
@@ -50,6 +55,7 @@ func run(seed uint64, planOf func(*sched.Scheduler) plan) sched.Result {
 
 func (w *world) begin() {
 	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w, discards: map[core.SegmentID]discard{}}
+	w.segmentIDs = rand.NewChaCha8([32]byte{byte(w.Seed)})
 	w.controller = controller{w: w, image: image{epoch: kafka.NoEpoch}}
 	w.controller.configure(w.randomConfig())
 	w.controller.elect(0, [brokerCount]bool{true, true, true})

@@ -1,4 +1,4 @@
-package remote
+package tasks
 
 import (
 	"context"
@@ -19,9 +19,6 @@ const (
 	maxQueryGap = time.Hour
 )
 
-// errDefaultsDiffer postpones a deletion that only this broker's defaults call for.
-var errDefaultsDiffer = fmt.Errorf("%w, because the brokers have different log.retention.* or log.cleanup.policy configs", errPostponed)
-
 // outage holds the times of the first and the latest of the consecutive queries to which a replica did not respond.
 type outage struct{ first, latest time.Time }
 
@@ -32,22 +29,22 @@ type peerStates struct {
 	awaited []core.Peer
 }
 
-// queryPeers requests the state of the other replicas. Only the expire task calls it.
-func (t *tracked) queryPeers(ctx context.Context) peerStates {
-	states, outages := peerStates{all: t.replica.Peers(ctx)}, map[kafka.BrokerID]outage{}
-	for _, p := range states.all {
-		if !p.Responded {
-			o, now := t.outages[p.Broker], time.Now()
+// queryPeers requests the state of the other replicas. Only Expire calls it.
+func (p *Partition) queryPeers(ctx context.Context) peerStates {
+	states, outages := peerStates{all: p.replica.Peers(ctx)}, map[kafka.BrokerID]outage{}
+	for _, peer := range states.all {
+		if !peer.Responded {
+			o, now := p.outages[peer.Broker], p.Now()
 			if now.Sub(o.latest) > maxQueryGap {
 				o.first = now
 			}
-			if outages[p.Broker] = (outage{o.first, now}); now.Sub(o.first) >= aging.Scale(maxPeerWait) {
+			if outages[peer.Broker] = (outage{o.first, now}); now.Sub(o.first) >= aging.Scale(maxPeerWait) {
 				continue
 			}
 		}
-		states.awaited = append(states.awaited, p)
+		states.awaited = append(states.awaited, peer)
 	}
-	t.outages = outages
+	p.outages = outages
 	return states
 }
 
@@ -64,14 +61,14 @@ func (p peerStates) restrict(l core.Leader, config storage.LogConfig) core.Leade
 // objection returns the reason for which restrict has left nothing to delete.
 func (p peerStates) objection(config storage.LogConfig) error {
 	if dependent := core.DependsOnRemote(p.all); config.RemoteMode() == core.Discarding && len(dependent) > 0 {
-		return fmt.Errorf("%w until brokers %v are online and have all records on their disks", errPostponed, dependent)
+		return fmt.Errorf("%w until brokers %v are online and have all records on their disks", ErrPostponed, dependent)
 	}
 	basis := config.Retention().Basis
 	if i := slices.IndexFunc(p.awaited, func(p core.Peer) bool { return p.Defaults != nil && !p.Defaults.Accepts(basis) }); i >= 0 {
-		return fmt.Errorf("%w: broker %d retains more", errDefaultsDiffer, p.awaited[i].Broker)
+		return fmt.Errorf("%w: broker %d retains more", ErrDefaultsDiffer, p.awaited[i].Broker)
 	}
 	if i := slices.IndexFunc(p.awaited, func(p core.Peer) bool { return !p.Responded }); i >= 0 {
-		return fmt.Errorf("%w until broker %d responds, for at most %v", errPostponed, p.awaited[i].Broker, aging.Scale(maxPeerWait))
+		return fmt.Errorf("%w until broker %d responds, for at most %v", ErrPostponed, p.awaited[i].Broker, aging.Scale(maxPeerWait))
 	}
-	return fmt.Errorf("%w, because another replica has records that the leader lacks, and should become the leader", errPostponed)
+	return fmt.Errorf("%w, because another replica has records that the leader lacks, and should become the leader", ErrPostponed)
 }

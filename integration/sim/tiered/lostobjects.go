@@ -7,43 +7,6 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// This file follows release.go and audit.go in broker/remote.
-
-// releaseBatch is the number of local segments that one task verifies.
-const releaseBatch = 3
-
-// release verifies the remote copies of the selected local segments, and then deletes those segments.
-func (b *broker) release(t *task) {
-	d, synced := b.synchronize(t)
-	if !synced {
-		return
-	}
-	verified := kafka.EpochOffset{Epoch: kafka.NoEpoch}
-	for _, step := range d.Catalog.Releases(d.Log, b.log.SelectedEnd(), releaseBatch) {
-		if !b.verify(t, step.Copies) {
-			break
-		}
-		verified = step.End
-	}
-	t.pause()
-	b.deleteLocal(func() ([]string, error) { return b.log.DeleteVerified(verified, b.clock(), b.w.Chance(2)) })
-}
-
-// verify reports whether the objects of segments exist, and records the defects that it finds.
-func (b *broker) verify(t *task, segments []core.Segment) bool {
-	for _, s := range segments {
-		var exists bool
-		if !b.w.bucket.request(t, func() { exists = b.w.bucket.segments[s.ID].complete() }) {
-			return false
-		}
-		if b.defective[s.ID] = !exists; !exists {
-			b.w.Event("local segment retained")
-			return false
-		}
-	}
-	return true
-}
-
 // audit checks a random segment.
 func (b *broker) audit() {
 	if all := b.catalog.Sorted(); len(all) > 0 && !b.w.bucket.outage.active() {
@@ -53,10 +16,10 @@ func (b *broker) audit() {
 	}
 }
 
-// loseObject removes an object of a finished segment. No rule can protect a segment that is lost after its verification, so none may be in progress.
+// loseObject removes an object of a finished segment. No rule can protect a segment that is lost after its verification, so the fault avoids that time.
 func (w *world) loseObject() {
 	all := w.metadata.catalog.Sorted()
-	if len(all) == 0 || slices.ContainsFunc(w.brokers[:], func(b *broker) bool { return b.tasks[releaseTask] != nil }) {
+	if len(all) == 0 || w.reliesOnVerification() {
 		return
 	}
 	if s := pick(w, all[max(len(all)-3, 0):]...); s.State == core.CopyFinished && w.bucket.segments[s.ID].complete() {
@@ -64,6 +27,14 @@ func (w *world) loseObject() {
 		w.Tracef("the bucket loses an object of %s", describeSegment(s))
 		w.bucket.segments[s.ID].exists[0], w.bucket.lost[s.ID] = false, true
 	}
+}
+
+// reliesOnVerification reports whether a deletion may have verified a segment and has yet to take effect.
+func (w *world) reliesOnVerification() bool {
+	return slices.ContainsFunc(w.metadata.inFlight, func(sent *write) bool { return sent.records[0].Segment.State == core.DeleteStarted }) ||
+		slices.ContainsFunc(w.brokers[:], func(b *broker) bool {
+			return b.tasks[releaseTask] != nil || b.tasks[expireTask] != nil && b.tasks[expireTask].confirmed != nil
+		})
 }
 
 // restoreObjects acts as the operator, who restores the lost objects whose records are not on the leader's disk. It reports the other segments without
