@@ -20,7 +20,7 @@ import (
 func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	running := layers.Running()
 	b.dirs.Tune(tuning(running))
-	b.replicas.SetFetchers(running.Fetchers)
+	b.replicas.Fetchers().Resize(running.Fetchers)
 	b.tuneTiering(running)
 	b.groups.Configure(func(c *groupcore.Config) {
 		c.Consumer.AssignmentMs, c.Streams.AssignmentMs = int32(running.AssignmentInterval.Milliseconds()), int32(running.StreamsInterval.Milliseconds())

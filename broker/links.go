@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"kvorum/broker/replica"
+	"kvorum/broker/replica/follower"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/security/link"
@@ -19,7 +19,7 @@ func (c *Config) linkOptions(peer, clientID string) link.Options {
 	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxResponse: maxResponseBytes, Negotiate: true}
 }
 
-// peers implements replica.Peers. It connects to other brokers on the listener named by inter.broker.listener.name.
+// peers implements follower.Peers. It connects to other brokers on the listener named by inter.broker.listener.name.
 type peers struct {
 	listener config.Listener
 	options  link.Options
@@ -31,11 +31,11 @@ func newPeers(cfg *Config) *peers {
 	return &peers{listener: cfg.Node.Broker.InterBrokerListener(), options: options}
 }
 
-// Endpoint implements replica.Peers.
+// Endpoint implements follower.Peers.
 func (p *peers) Endpoint() string { return p.listener.Name }
 
-// Dial implements replica.Peers.
-func (p *peers) Dial(ctx context.Context, to kafka.Endpoint) (replica.Link, error) {
+// Dial implements follower.Peers.
+func (p *peers) Dial(ctx context.Context, to kafka.Endpoint) (follower.Link, error) {
 	to.Security = p.listener.Security // as in Apache Kafka, the local config determines the security protocol
 	c, err := link.Open(ctx, to, p.options)
 	if err != nil {

@@ -23,7 +23,9 @@ import (
 	"kvorum/broker/mirroring/syncer"
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/broker/remote/tier"
 	"kvorum/broker/replica"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/scrub"
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
@@ -94,11 +96,13 @@ func (b *Broker) openServices() {
 	b.replicas = replica.New(replica.Config{
 		Self: self, Dirs: b.dirs, FS: vfs.Default, Static: node.Static, Resolver: node.Resolver, Clock: clock.System, Log: b.logger.With("component", "replica"),
 		LagMax: own.ReplicaLagMax, Controller: b.requests, BrokerEpoch: b.registrar.Epoch, Incarnations: incarnations{b},
-		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults, Remote: b.remoteReader,
-		Peers: newPeers(&b.cfg), Fetch: replica.FetchConfig(own.Fetch), RackAware: own.RackAware,
+		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults,
+		Tier:  func(p *replica.Partition) replica.Tier { return b.tiers.Attach(p) },
+		Peers: newPeers(&b.cfg), Fetch: follower.FetchConfig(own.Fetch), RackAware: own.RackAware,
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 		CheckWritable: b.mirroring.CheckWritable,
 	})
+	b.tiers = tier.New(b.remoteReader, b.replicas.Client())
 	b.openShareStates()
 	b.groups = group.New(group.Config{
 		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,

@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
 	"kvorum/broker/remote/reader"
+	"kvorum/broker/remote/tier"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -24,8 +25,9 @@ import (
 	"kvorum/listener/quota"
 )
 
-// tiering holds the components of tiered storage. They are all nil if it is disabled.
+// tiering holds the components of tiered storage. All but tiers are nil if it is disabled.
 type tiering struct {
+	tiers *tier.Tiers
 	// bucket passes every write and deletion through the ownership checks.
 	bucket       *ownership.Gate
 	catalogs     *catalog.Catalogs
@@ -70,7 +72,7 @@ func (b *Broker) hostedReplicas() []remote.Replica {
 	hosted := b.replicas.Hosted()
 	all := make([]remote.Replica, len(hosted))
 	for i, p := range hosted {
-		all[i] = p
+		all[i] = p.Tier().(*tier.Replica)
 	}
 	return all
 }
@@ -108,7 +110,7 @@ func (b *Broker) runTiering(ctx context.Context) {
 	defer running.Wait()
 	// A broker without a bucket can also host a topic that was tiered.
 	running.Go(func() {
-		b.replicas.RunUntiering(ctx, func(ctx context.Context) error {
+		b.tiers.Run(ctx, func(ctx context.Context) error {
 			_, err := b.confirmForTiering(ctx)
 			return err
 		})

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica"
+	replicacore "kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
@@ -77,7 +78,7 @@ func follower(req *kmsg.FetchRequest) int32 {
 
 // isRepairCopy reports whether a request comes from a broker that copies one partition with the view of a consumer.
 func isRepairCopy(req *kmsg.FetchRequest) bool {
-	return len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && replica.NoteIn(&req.Topics[0].Partitions[0].UnknownTags) != nil
+	return len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1 && replicacore.NoteIn(&req.Topics[0].Partitions[0].UnknownTags) != nil
 }
 
 // fetchOp is the state of one Fetch in progress.
@@ -272,7 +273,7 @@ func (f *fetchOp) put(of *cachedPartition, p kmsg.FetchResponseTopicPartition, r
 		return
 	}
 	if note != nil {
-		replica.SetNote(&p.UnknownTags, *note)
+		replicacore.SetNote(&p.UnknownTags, *note)
 	}
 	var source protocol.Source
 	if bytes > 0 {

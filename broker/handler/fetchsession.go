@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica"
+	replicacore "kvorum/broker/replica/core"
 	"kvorum/internal/bounded/fair"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -205,7 +206,7 @@ func eachRequested(req *kmsg.FetchRequest, privileged bool, take func(partitionK
 				w.LastEpoch = kafka.LeaderEpoch(p.LastFetchedEpoch)
 			}
 			if privileged {
-				w.Note = replica.NoteIn(&p.UnknownTags)
+				w.Note = replicacore.NoteIn(&p.UnknownTags)
 			}
 			take(partitionKey{t.Topic, t.TopicID, w.Partition}, w)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica"
+	replicacore "kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -65,7 +66,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 			listed := listedOffset(req.Version, p.Partition, result, err)
 			if err == nil && req.ReplicaID == replica.DebuggingReplicaID && p.Timestamp == replica.EarliestLocal && c.mayReplicate() {
 				if l := local.Log(); l != nil {
-					replica.SetNote(&listed.UnknownTags, l.DeletionNote())
+					replicacore.SetNote(&listed.UnknownTags, l.DeletionNote())
 				}
 			}
 			out.Partitions = append(out.Partitions, listed)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica"
+	replicacore "kvorum/broker/replica/core"
 )
 
 func TestListOffsetsReportsRetentionDefaultsOnlyToAReplica(t *testing.T) {
@@ -14,7 +15,7 @@ func TestListOffsetsReportsRetentionDefaultsOnlyToAReplica(t *testing.T) {
 	for id, want := range map[int32]bool{replica.DebuggingReplicaID: true, int32(replica.Consumer): false} {
 		req := listOf("a", replica.EarliestLocal)
 		req.ReplicaID = id
-		note := replica.NoteIn(&send[*kmsg.ListOffsetsResponse](w, 11, req).Topics[0].Partitions[0].UnknownTags)
+		note := replicacore.NoteIn(&send[*kmsg.ListOffsetsResponse](w, 11, req).Topics[0].Partitions[0].UnknownTags)
 		if want != (note != nil) || want && !note.Defaults.Delete {
 			t.Errorf("replica ID %d: got the note %+v", id, note)
 		}

@@ -10,7 +10,7 @@ import (
 // counters holds traffic and ISR counters, summed over all topics. The handlers maintain the per-topic counters.
 type counters struct {
 	messagesIn, bytesIn, bytesOut                        atomic.Int64
-	replicationBytesOut, replicationBytesIn              atomic.Int64
+	replicationBytesOut                                  atomic.Int64
 	produceRequests, failedProduce, fetches, failedFetch atomic.Int64
 	isrShrinks, isrExpands, failedISRUpdates             atomic.Int64
 	slowFollowerRemovals                                 atomic.Int64
@@ -69,7 +69,7 @@ func (ps *Partitions) Counts() Counts {
 	c := &ps.counters
 	out := Counts{
 		MessagesIn: c.messagesIn.Load(), BytesIn: c.bytesIn.Load(), BytesOut: c.bytesOut.Load(),
-		ReplicationBytesOut: c.replicationBytesOut.Load(), ReplicationBytesIn: c.replicationBytesIn.Load(),
+		ReplicationBytesOut: c.replicationBytesOut.Load(), ReplicationBytesIn: ps.fetchers.BytesIn(),
 		ProduceRequests: c.produceRequests.Load(), FailedProduceRequests: c.failedProduce.Load(),
 		FetchRequests: c.fetches.Load(), FailedFetchRequests: c.failedFetch.Load(),
 		ISRShrinks: c.isrShrinks.Load(), ISRExpands: c.isrExpands.Load(), FailedISRUpdates: c.failedISRUpdates.Load(),

@@ -101,7 +101,7 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 		return nil, 0, errcode.New(errcode.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
 			to, p.Log().HighWatermark())
 	}
-	if ps.tiered(p.Log()) { // A crash must not bring back offsets whose remote segments are about to be deleted.
+	if p.tiered(p.Log()) { // A crash must not bring back offsets whose remote segments are about to be deleted.
 		err = p.Log().AdvanceStartDurably(to)
 	} else {
 		_, err = p.Log().DeleteRecordsTo(to)
@@ -113,26 +113,6 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 	defer p.mu.Unlock()
 	p.changed()
 	return p, to, nil
-}
-
-// AdvanceLogStart raises the log start offset for remote retention. It fails unless this broker is the leader in the given epoch. On return the log
-// start offset is durable, even if it did not move. Followers adopt it with their next fetch.
-func (p *Partition) AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset) error {
-	p.role.RLock()
-	defer p.role.RUnlock()
-	p.mu.Lock()
-	_, err := p.leaderCore(epoch)
-	p.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	if err := p.Log().AdvanceStartDurably(to); err != nil {
-		return p.owner.failed(p, err)
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.changed()
-	return nil
 }
 
 // lagging updates the pending results in out and reports whether any replica still has records that should be deleted.

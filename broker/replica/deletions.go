@@ -1,34 +1,13 @@
 package replica
 
 import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/deletion"
-	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
-// Replicas exchange their deletion.Note in fetches. This file has the leader's side and the encoding. The follower's side is in core.Follower.
-
-// SetNote adds a note to the tagged fields of a partition in a Fetch request or response.
-func SetNote(tags *kmsg.Tags, n deletion.Note) { tags.Set(protocol.TagDeletionNote, n.Append(nil)) }
-
-// NoteIn returns the note in the tagged fields of a partition, or nil if there is none. A malformed note is returned as one that proves nothing, because
-// its absence would mean that the sender's log start offset needs no proof.
-func NoteIn(tags *kmsg.Tags) *deletion.Note {
-	if tags.Len() == 0 {
-		return nil
-	}
-	value, ok := protocol.Tagged(tags, protocol.TagDeletionNote)
-	if !ok {
-		return nil
-	}
-	n, _ := deletion.ParseNote(value)
-	return &n
-}
+// Replicas exchange their deletion.Note in fetches. This file has the leader's side. The follower's side is in core.Follower.
 
 // readForReplica is readLog for a follower or a repair copy, which also exchange notes with the leader. The caller must hold role.
 func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPartition, maxBytes int, minOne bool) (FetchResult, error) {
@@ -95,35 +74,4 @@ func (p *Partition) settleStart() {
 	}
 	p.mu.Unlock()
 	_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
-}
-
-// ApplyChange carries out a follower's decision on its log or on a repair copy. setHighWatermark is called after the records have changed, and before the log
-// start offset advances.
-func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, setHighWatermark func()) error {
-	source, awaited := deletion.Compaction{}, deletion.Unchecked
-	if d.Note != nil {
-		source, awaited = d.Note.Compaction, d.Note.Awaited
-	}
-	var err error
-	if d.InheritPurge {
-		err = l.InheritPurge(d.Note.Purge)
-	}
-	switch {
-	case err != nil:
-	case d.Restart:
-		err = l.TruncateFullyAndStartAt(d.To)
-	case d.Truncate:
-		err = l.TruncateTo(d.To)
-	case d.Append:
-		err = appendFrom(l, source, awaited, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
-	default:
-		err = l.InheritCompaction(source, awaited, nil, d.HighWatermark)
-	}
-	if err != nil {
-		return err
-	}
-	if setHighWatermark(); d.Note != nil {
-		_, err = l.LearnDeletions(*d.Note, deletion.FromLeader)
-	}
-	return err
 }

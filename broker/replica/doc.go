@@ -10,8 +10,8 @@
 //   - Partition.role is held shared during an append or a read, and exclusively while the partition changes its role.
 //   - Partition.mu guards the core and the lists of waiting requests. It is held for a few hundred nanoseconds and never during I/O.
 //
-// Followers replicate through fetchers, which Run starts and waits for. By default there is one fetcher for each other broker that leads partitions
-// hosted here. A fetcher is a loop with one connection and one fetch session, and passes each response to Partition.applyResponse.
+// The fetchers of package follower replicate the partitions that other brokers lead, and pass each response to Partition.ApplyResponse. Run starts them
+// and waits for them.
 //
-// The offsets of a tiered partition below its local start are read through Config.Remote. Neither a fetch nor a fetcher's loop blocks on the bucket.
+// Tiered storage is reached only through [Tier]. A fetch never blocks on the bucket.
 package replica

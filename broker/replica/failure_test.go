@@ -53,7 +53,7 @@ func TestReopenedLeaderDoesNotAppendInAnotherBrokersEpoch(t *testing.T) {
 	w.reopen(p)
 	wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.NotLeaderOrFollower)
 	w.publish(election)
-	if q, follows := p.nextFetch(); !follows || q.Offset != 3 {
+	if q, follows := p.NextFetch(); !follows || q.Offset != 3 {
 		t.Errorf("follows %t from offset %d", follows, q.Offset)
 	}
 }

@@ -137,7 +137,7 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 		r := &out[first+i]
 		ps.counters.fetched(o.isFollower(), r)
 		if o.isFollower() {
-			ps.leaderThrottle.count(in[i].TopicPartition, r.Records.Len())
+			ps.leaderThrottle.Count(in[i].TopicPartition, r.Records.Len())
 		} else if n := r.Records.Len(); n > 0 && !o.Peek {
 			r.partition.traffic.Fetched(n)
 		}
@@ -287,7 +287,7 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 		r.from, r.upTo = in.Offset, upTo
 		err = p.readRecords(o, &r, maxBytes, minOne)
 	}
-	if o.isFollower() && (err == nil || r.Remote) { // See remoteStartQuery.announce for why a fetch of a remote offset counts.
+	if o.isFollower() && (err == nil || r.Remote) { // See follower.Source.announce for why a fetch of a remote offset counts.
 		p.recordFollowerFetch(o, in)
 	}
 	return r, err
@@ -296,7 +296,7 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 // shouldThrottle reports whether a follower gets no records for now, because it is not in the ISR, this replica is throttled, and the quota is exceeded
 // (ReplicaManager.shouldLeaderThrottle in Apache Kafka). The follower fetches again after its maximum wait at the latest.
 func (p *Partition) shouldThrottle(o *FetchOptions) bool {
-	if !o.isFollower() || p.owner.leaderThrottle.exceeded(p.name) == 0 {
+	if !o.isFollower() || p.owner.leaderThrottle.Exceeded(p.name) == 0 {
 		return false
 	}
 	p.mu.Lock()

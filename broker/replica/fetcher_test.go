@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/replica/follower"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -19,6 +19,14 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
+)
+
+// The tests expect these timeouts of package follower.
+const (
+	recallTimeout       = 3 * time.Second
+	healedRecallTimeout = 200 * time.Millisecond
+	keepAliveInterval   = time.Minute
+	activePeriod        = 3 * time.Second
 )
 
 // source is a fake leader. The test responds to each request itself.
@@ -38,8 +46,8 @@ type source struct {
 // follows connects the world's fetchers to a new source.
 func (w *world) follows(t *testing.T) *source {
 	s := &source{t: t, w: w, dialed: make(chan string, 100), requests: make(chan kmsg.Request), answers: make(chan kmsg.Response), session: 7}
-	w.ps.peers = s
-	w.ps.rules = FetchConfig{
+	w.ps.client.Peers = s
+	w.ps.client.Fetch = follower.FetchConfig{
 		Fetchers: 1, MaxBytes: 1 << 20, ResponseBytes: 10 << 20, MinBytes: 1, MaxWait: 500 * time.Millisecond, Backoff: 50 * time.Millisecond,
 		Timeout: testTimeout,
 	}
@@ -51,7 +59,7 @@ func (w *world) follows(t *testing.T) *source {
 
 func (s *source) Endpoint() string { return "INTERNAL" }
 
-func (s *source) Dial(_ context.Context, to kafka.Endpoint) (Link, error) {
+func (s *source) Dial(_ context.Context, to kafka.Endpoint) (follower.Link, error) {
 	if f := s.dialing; f != nil {
 		s.dialing = nil
 		f()
@@ -253,7 +261,7 @@ func TestFollowerTruncatesLog(t *testing.T) {
 			resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 			to := kmsg.NewListOffsetsResponseTopic()
 			p := kmsg.NewListOffsetsResponseTopicPartition()
-			p.Offset = offset
+			to.Topic, p.Offset = "a", offset
 			to.Partitions = append(to.Partitions, p)
 			resp.Topics = append(resp.Topics, to)
 			s.answers <- resp
@@ -306,15 +314,10 @@ func TestAFencedFollowerWaitsForTheImage(t *testing.T) {
 func TestNewPartitionInterruptsPendingFetch(t *testing.T) {
 	w := newWorld(t)
 	s := w.follows(t)
-	more := make(chan struct{})
-	s.dialing = func() { <-more }
+	dialing, more := make(chan struct{}), make(chan struct{})
+	s.dialing = func() { close(dialing); <-more }
 	w.publish(topic("a"), partition("a", 0, other, self))
-	w.eventually("the fetcher has started", func() bool {
-		f := w.ps.fetchers.all[fetcherKey{other, 0}]
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		return len(f.posted) == 0
-	})
+	<-dialing
 	w.publish(topic("b"), partition("b", 0, other, self))
 	close(more)
 	s.nextFetch()
@@ -336,7 +339,7 @@ func TestFollowerKeepsAWorkingConnection(t *testing.T) {
 		},
 		"leader that ignores recalls": func(w *world, s *source) {
 			w.publish(topic("b"), partition("b", 0, other, self))
-			time.Sleep(w.ps.rules.MaxWait)
+			time.Sleep(w.ps.client.Fetch.MaxWait)
 			s.respond("", nil)
 		},
 		"slow transfer": func(w *world, s *source) {
@@ -480,7 +483,7 @@ func TestInFlightFetchIsDroppedAfterElection(t *testing.T) {
 func TestNothingIsFetchedWithoutARegistration(t *testing.T) {
 	w := newWorld(t)
 	registered := make(chan kafka.BrokerEpoch, 100)
-	w.ps.brokerEpoch = func() kafka.BrokerEpoch { return <-registered }
+	w.ps.client.BrokerEpoch = func() kafka.BrokerEpoch { return <-registered }
 	for range 3 {
 		registered <- kafka.NoBrokerEpoch
 	}
@@ -493,24 +496,6 @@ func TestNothingIsFetchedWithoutARegistration(t *testing.T) {
 	registered <- epochOf(self)
 	s.nextFetch()
 	close(registered)
-}
-
-// TestPostConcurrentWithReceive checks that no change is lost if it is posted while the loop receives earlier ones. It is most useful under the race
-// detector.
-func TestPostConcurrentWithReceive(t *testing.T) {
-	w := newWorld(t)
-	f := newFetcher(w.ps, fetcherKey{source: other})
-	const posts = 1000
-	var posting sync.WaitGroup
-	posting.Go(func() {
-		for i := range posts {
-			f.post(&Partition{topicID: kafka.UUID{9}, name: kafka.TopicPartition{Topic: "t", Partition: kafka.PartitionID(i)}}, startFetching)
-		}
-	})
-	for len(f.states) < posts && !t.Failed() {
-		f.receive()
-	}
-	posting.Wait()
 }
 
 func TestNewReplicaFlushesBeforeItCanJoinTheISR(t *testing.T) {

@@ -15,15 +15,9 @@ func TestMoreFetchers(t *testing.T) {
 	s.respond("a", func(p *kmsg.FetchResponseTopicPartition) { p.RecordBatches = batchAt(0, 0, 3) })
 	s.nextFetch() // the first three records are in the log
 	p := w.led("a")
-	// Add fetchers until the partition moves to another one, regardless of its topic's hash.
-	for n := 2; ; n++ {
-		w.ps.SetFetchers(n)
-		w.ps.fetchers.mu.Lock()
-		moved := w.ps.fetchers.byPartition[p] != w.ps.fetchers.all[fetcherKey{other, 0}]
-		w.ps.fetchers.mu.Unlock()
-		if moved {
-			break
-		}
+	// Add fetchers until the partition moves to another one, regardless of its topic's hash. The move recalls the pending fetch.
+	for n, recalled := 2, *s.interrupt.Load(); recalled.Err() == nil; n++ {
+		w.ps.fetchers.Resize(n)
 	}
 	s.respond("a", nil) // responds to the first fetcher, which then has nothing to fetch
 	if req, requested := s.nextFetch(); req.SessionEpoch != 0 || requested.FetchOffset != 3 {

@@ -7,16 +7,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/repair"
+	"kvorum/broker/replica/follower"
 	"kvorum/internal/kafka"
 )
 
-// zeroCopyPeer stands in for sendfile(2), which the in-memory file system lacks. It calls transfer for the records of each ordinary fetch.
+// zeroCopyPeer stands in for sendfile(2), which the in-memory file system lacks. It calls transfer for the records of each ordinary fetch, and
+// reported after a range read.
 type zeroCopyPeer struct {
 	directPeer
 	transfer func(records []byte)
+	reported func()
 }
 
-func (z zeroCopyPeer) Dial(context.Context, kafka.Endpoint) (Link, error) { return z, nil }
+func (z zeroCopyPeer) Dial(context.Context, kafka.Endpoint) (follower.Link, error) { return z, nil }
 
 func (z zeroCopyPeer) DoInterruptible(ctx, _ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return z.Do(ctx, req)
@@ -24,7 +27,9 @@ func (z zeroCopyPeer) DoInterruptible(ctx, _ context.Context, req kmsg.Request) 
 
 func (z zeroCopyPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	resp, err := z.directPeer.Do(ctx, req)
-	if fetch, ok := sent(req).(*kmsg.FetchRequest); ok && !repair.IsRangeRead(fetch) {
+	if fetch, ok := sent(req).(*kmsg.FetchRequest); ok && repair.IsRangeRead(fetch) {
+		z.reported()
+	} else if ok {
 		z.transfer(resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches)
 	}
 	return resp, err
@@ -47,17 +52,18 @@ func TestFollowerReportsACorruptBatchToTheLeader(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.follower.ps.peers = zeroCopyPeer{directPeer{w.leader}, func(records []byte) {
+			ctx, stop := context.WithTimeout(t.Context(), testTimeout)
+			defer stop()
+			transfers := 0
+			w.follower.ps.client.Peers = zeroCopyPeer{directPeer{w.leader}, func(records []byte) {
 				records[flip.position] ^= flip.bit
 				w.overwriteIn(t, w.leader, where.File, where.Position, records...)
-			}}
-			f := newFetcher(w.follower.ps, fetcherKey{source: other})
-			defer f.disconnect()
-			f.post(p, startFetching)
-			f.receive()
-			if _, err := f.fetchOnce(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+				if transfers++; transfers > 1 {
+					t.Error("the follower fetched again without a report")
+					stop()
+				}
+			}, stop}
+			w.follower.ps.fetchers.Run(ctx)
 			if end := p.Log().LogEnd(); end != at {
 				t.Errorf("the follower's log ends at offset %d, want %d", end, at)
 			}

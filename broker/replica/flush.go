@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage"
 )
 
 // Flush returns when the appended records are as durable as flush.messages requires, and lets the high watermark pass them. It does no I/O for a topic
@@ -38,16 +39,23 @@ func (p *Partition) flushed() {
 // maxConcurrentFlushes limits the logs that one request flushes concurrently. Each waiting fsync occupies an OS thread.
 const maxConcurrentFlushes = 16
 
+// flushable is a *Partition or a follower.Replica.
+type flushable interface {
+	comparable
+	Log() *storage.Log
+	Flush() error
+}
+
 // flushAll flushes the partitions of one produce request or fetch response, and returns the errors. The partitions that use the write-ahead log share the
 // fsync of the first one, and the others are flushed concurrently.
-func flushAll(all []*Partition) (failed map[*Partition]error) {
+func flushAll[P flushable](all []P) (failed map[P]error) {
 	var mu sync.Mutex
-	flush := func(p *Partition) {
+	flush := func(p P) {
 		if err := p.Flush(); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			if failed == nil {
-				failed = map[*Partition]error{}
+				failed = map[P]error{}
 			}
 			failed[p] = err
 		}

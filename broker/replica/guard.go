@@ -14,7 +14,7 @@ func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b produce
 	}
 	p.role.RLock()
 	defer p.role.RUnlock()
-	if err := p.leads(); err != nil {
+	if err := p.CheckLeader(kafka.NoEpoch); err != nil {
 		return 0, err
 	}
 	return p.Log().Guard(b, ps.clock.Now().UnixMilli())

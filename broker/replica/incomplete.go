@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -83,7 +84,7 @@ func (p *Partition) resignForPrefix(ctx context.Context) error {
 	if holder == kafka.NoLeader {
 		return nil
 	}
-	size, err := p.leaderLogSize(ctx, holder)
+	size, err := ps.client.LogSize(ctx, holder, p.name)
 	if err == nil {
 		err = ps.dirs.CanRepair(p.name, size)
 	}
@@ -141,4 +142,24 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 		slices.Sort(p.Partitions)
 		return len(p.Partitions) == 0
 	})
+}
+
+// errLeaderLacksPrefix postpones a repair that would gain no records.
+var errLeaderLacksPrefix = errors.New("the leader cannot supply the records before this replica's first segment")
+
+// checkLeaderHasPrefix returns nil if the leader has its whole log on disk, and that log starts before the local records of this follower.
+func (p *Partition) checkLeaderHasPrefix(ctx context.Context, leader kafka.BrokerID) error {
+	ctx, cancel := context.WithTimeout(ctx, p.owner.client.Fetch.Timeout)
+	defer cancel()
+	epoch, _ := p.LeaderEpoch()
+	source, err := p.owner.client.Open(ctx, leader, p, epoch)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	logStart, localStart, err := source.Starts(ctx)
+	if err == nil && (logStart.Offset < localStart.Offset || localStart.Offset >= p.Log().LocalStart()) {
+		return errLeaderLacksPrefix
+	}
+	return err
 }

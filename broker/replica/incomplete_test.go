@@ -103,8 +103,8 @@ func TestCanceledReplicaIsDeletedOnlyIfItsLeaderHasMoreRecords(t *testing.T) {
 			w.follower.publish(change)
 			p := w.replica(t)
 			for _, highWatermark := range test.highWatermarks {
-				q, _ := p.nextFetch()
-				if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: noDivergence, HighWatermark: highWatermark}, nil); err != nil {
+				q, _ := p.NextFetch()
+				if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: noDivergence, HighWatermark: highWatermark}, nil); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -133,11 +133,11 @@ func TestFollowerSetsAsideALogThatAnUnprovenStartReplaces(t *testing.T) {
 	change.Leader = third
 	w.follower.publish(change)
 	p := w.replica(t)
-	q, _ := p.nextFetch()
+	q, _ := p.NextFetch()
 	response := core.FetchResponse{
 		Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, LogStart: 70, HighWatermark: 70, Note: &deletion.Note{State: deletion.State{Start: 70}},
 	}
-	if _, err := p.applyResponse(q.FetchRequest, response, nil); err != nil || p.Log().LogStart() != 70 {
+	if _, err := p.ApplyResponse(q.FetchRequest, response, nil); err != nil || p.Log().LogStart() != 70 {
 		t.Fatalf("the log starts at offset %d: %v", p.Log().LogStart(), err)
 	}
 	if copies := w.follower.ps.truncationGuard.List(); len(copies) != 1 || copies[0].StartOffset != 0 || copies[0].EndOffset != 70 {

@@ -80,12 +80,12 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 
 	p := w.ps.known(tp("a", 0))
 	w.publish(isr("a", 0, other), elect("a", 0, other))
-	if _, follows := p.nextFetch(); follows || w.ps.LossProblems()[0].Warning {
+	if _, follows := p.NextFetch(); follows || w.ps.LossProblems()[0].Warning {
 		t.Fatal("the replica is online before the broker has registered again")
 	}
 
 	w.publish(&record.RegisterBrokerRecord{BrokerID: self, BrokerEpoch: 50, IncarnationID: renewedID})
-	if q, follows := p.nextFetch(); !follows || q.Offset != 0 {
+	if q, follows := p.NextFetch(); !follows || q.Offset != 0 {
 		t.Fatalf("follows %t from offset %d, want a fetch of the whole partition", follows, q.Offset)
 	}
 	w.publish(isr("a", 0, other, self))

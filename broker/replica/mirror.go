@@ -2,6 +2,7 @@ package replica
 
 import (
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
@@ -49,7 +50,7 @@ func (p *Partition) AppendMirrored(records []byte, epoch kafka.LeaderEpoch, orig
 	if err := p.CheckMirrorAppend(len(records), epoch, origin); err != nil {
 		return err
 	}
-	err := appendTo(p.Log(), records, p.Log().HighWatermark(), p.owner.clock.Now().UnixMilli())
+	err := follower.Append(p.Log(), records, p.Log().HighWatermark(), p.owner.clock.Now().UnixMilli())
 	p.mu.Lock()
 	p.appended(p.Log().LogEnd(), len(records), p.owner.nowMs()) // After an error, the first batches may be in the log.
 	p.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -255,7 +256,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 	if err == nil {
 		b := batch.NewBuilder(batch.Compression{})
 		b.Add(1000, []byte("key"), []byte("value"))
-		err = appendTo(p.Log(), b.AppendTo(nil, 5, 1), 0, 1000)
+		err = follower.Append(p.Log(), b.AppendTo(nil, 5, 1), 0, 1000)
 	}
 	p.role.Unlock()
 	if err != nil || p.Log().LogEnd() != 6 {
@@ -292,7 +293,7 @@ func TestLogStartIsLoweredDuringMove(t *testing.T) {
 	for offset := kafka.Offset(0); offset < 8 && err == nil; offset++ {
 		b := batch.NewBuilder(batch.Compression{})
 		b.Add(1000, []byte("key"), []byte("value"))
-		err = appendTo(p.Log(), b.AppendTo(nil, offset, 1), 0, 1000)
+		err = follower.Append(p.Log(), b.AppendTo(nil, offset, 1), 0, 1000)
 	}
 	p.role.Unlock()
 	if err != nil {
@@ -312,7 +313,7 @@ func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
 	b := batch.NewBuilder(batch.Compression{})
 	b.Add(1000, []byte("key"), []byte("value"))
 	p.role.Lock()
-	err := errors.Join(p.do(core.LogChange{Truncate: true, To: 5}, nil), appendTo(p.Log(), b.AppendTo(nil, 12, 1), 13, 1000))
+	err := errors.Join(p.do(core.LogChange{Truncate: true, To: 5}, nil), follower.Append(p.Log(), b.AppendTo(nil, 12, 1), 13, 1000))
 	p.role.Unlock()
 	w.advance()
 	future, missing := w.dirs.Future(tp("orders", 0))

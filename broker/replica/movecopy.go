@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
@@ -48,7 +49,7 @@ func (p *Partition) copyChunk(m *move) (int, error) {
 	}
 	records, err := readChunk(l, future.LogEnd())
 	if err == nil {
-		err = appendTo(future, records, p.Log().HighWatermark(), p.owner.clock.Now().UnixMilli())
+		err = follower.Append(future, records, p.Log().HighWatermark(), p.owner.clock.Now().UnixMilli())
 	}
 	if err != nil {
 		return 0, err

@@ -4,20 +4,25 @@ import (
 	"context"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
-// Special timestamps in a ListOffsets request (ListOffsetsRequest in Apache Kafka).
+// The special timestamps that ListOffset accepts.
 const (
-	Latest                int64 = -1
-	Earliest              int64 = -2
-	MaxTimestamp          int64 = -3
-	EarliestLocal         int64 = -4
-	LatestTiered          int64 = -5
-	EarliestPendingUpload int64 = -6
+	Latest                = listoffsets.Latest
+	Earliest              = listoffsets.Earliest
+	MaxTimestamp          = listoffsets.MaxTimestamp
+	EarliestLocal         = listoffsets.EarliestLocal
+	LatestTiered          = listoffsets.LatestTiered
+	EarliestPendingUpload = listoffsets.EarliestPendingUpload
 )
+
+// DebuggingReplicaID lets a follower respond to ListOffsets.
+const DebuggingReplicaID = follower.DebuggingReplicaID
 
 // noTimestamp is the timestamp of a result that has none.
 const noTimestamp int64 = -1
@@ -79,14 +84,14 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	case LatestTiered, EarliestPendingUpload:
 		return p.tieredOffset(q.TimestampMs), nil
 	}
-	found, err := p.searchTiers(ctx, q.TimestampMs)
+	found, err := p.search(ctx, q.TimestampMs)
 	switch {
 	case p.awaitsRepair(err, 0):
 		return noOffsetResult, errcode.New(errcode.ReplicaNotAvailable, "partition %s is being repaired", p.name)
 	case err != nil:
 		return noOffsetResult, p.owner.failed(p, err)
 	case found.Offset != kafka.NoOffset && found.Offset < end:
-		return found, nil
+		return OffsetResult{Offset: found.Offset, TimestampMs: found.TimestampMs, Epoch: found.Epoch}, nil
 	case unsettled:
 		return noOffsetResult, unavailable()
 	default:
@@ -130,14 +135,4 @@ func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffs
 		return noDivergence, err
 	}
 	return kafka.EpochOffset{Epoch: epoch, Offset: end}, nil
-}
-
-// search looks up a record by timestamp.
-func search(l *storage.Log, timestampMs int64) (OffsetResult, error) {
-	find := l.OffsetForTimestamp
-	if timestampMs == MaxTimestamp {
-		find = func(int64) (storage.TimestampOffset, error) { return l.OffsetOfMaxTimestamp() }
-	}
-	r, err := find(timestampMs)
-	return OffsetResult{Offset: r.Offset, TimestampMs: r.TimestampMs, Epoch: r.Epoch}, err
 }

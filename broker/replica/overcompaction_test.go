@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
@@ -121,8 +122,8 @@ func TestCopyOfACompactedLogReliesOnTheSameRecords(t *testing.T) {
 				b.Add(1000, []byte("key"), []byte("value"))
 				return b.AppendTo(nil, base, epoch)
 			}
-			must(t, appendFrom(l, deletion.Compaction{End: 100}, deletion.Unchecked, at(69, 0), 100, 1000))
-			must(t, appendFrom(l, deletion.Compaction{}, deletion.Unchecked, at(79, test.epoch), test.committed, 1000))
+			must(t, follower.AppendCompacted(l, deletion.Compaction{End: 100}, deletion.Unchecked, at(69, 0), 100, 1000))
+			must(t, follower.AppendCompacted(l, deletion.Compaction{}, deletion.Unchecked, at(79, test.epoch), test.committed, 1000))
 			must(t, l.TruncateTo(test.truncateTo))
 			if got := l.DeletionNote().Overcompacted(); got != test.want {
 				t.Errorf("overcompacted: %t", got)

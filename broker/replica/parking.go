@@ -2,11 +2,10 @@ package replica
 
 import (
 	"context"
+	"kvorum/broker/replica/follower"
 	"runtime"
 	"sync"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	faultscore "kvorum/broker/faults/core"
 	"kvorum/internal/kafka"
@@ -14,14 +13,7 @@ import (
 )
 
 // A leader parks a follower's fetch, far beyond replica.fetch.wait.max.ms, while every partition of the session is idle. Idle brokers then exchange almost
-// no requests. See docs/internals/design/0016-idle-partitions.md.
-
-const (
-	// maxParking limits how long a follower can miss a log start offset that retention has advanced, or a link that has failed in one direction.
-	maxParking = 15 * time.Second
-	// activePeriod is how long a follower keeps polling after it has received records or found its disk full. It must exceed sweepInterval.
-	activePeriod = 3 * time.Second
-)
+// no requests. This file has the leader's side. See docs/internals/design/0016-idle-partitions.md.
 
 // unparkSignals ends the parked fetches of individual followers. The zero value is ready to use, and it is safe for concurrent use.
 type unparkSignals struct {
@@ -52,11 +44,11 @@ func (s *unparkSignals) signal(follower kafka.BrokerID) {
 }
 
 // ParkingLimit returns how long this broker parks the fetches of a follower, or 0 if the follower must keep polling.
-func (ps *Partitions) ParkingLimit(follower kafka.BrokerID) time.Duration {
-	if ps.faults == nil || !ps.faults.MayPark(faultscore.Link{Peer: follower, Direction: faultscore.Inbound}) {
+func (ps *Partitions) ParkingLimit(id kafka.BrokerID) time.Duration {
+	if ps.faults == nil || !ps.faults.MayPark(faultscore.Link{Peer: id, Direction: faultscore.Inbound}) {
 		return 0
 	}
-	return min(maxParking, time.Duration(ps.lagMaxMs)*time.Millisecond/2)
+	return min(follower.MaxParking, time.Duration(ps.lagMaxMs)*time.Millisecond/2)
 }
 
 // Park waits until a partition of o.Idle changes, the offer expires, the fetch is interrupted, or ctx is done. All partitions of the follower's session
@@ -90,16 +82,11 @@ func (ps *Partitions) Unpark(l faultscore.Link) {
 		ps.unparked.signal(l.Peer)
 		return
 	}
-	ps.fetchers.mu.Lock()
-	defer ps.fetchers.mu.Unlock()
-	for _, f := range ps.fetchers.all {
-		f.mu.Lock()
-		if f.source == l.Peer {
-			f.recall(recallTimeout)
-		}
-		f.mu.Unlock()
-	}
+	ps.fetchers.Unpark(l.Peer)
 }
+
+// Reconnect implements faults.Observer.
+func (ps *Partitions) Reconnect(source kafka.BrokerID) { ps.fetchers.Reconnect(source) }
 
 // creditParked counts the followers as caught up for the time that their fetches were parked. The caller must hold mu.
 func (p *Partition) creditParked() {
@@ -108,32 +95,4 @@ func (p *Partition) creditParked() {
 			p.leader.RecordParked(e.follower, min(untilMs, p.owner.nowMs()))
 		}
 	}
-}
-
-// offerParking adds an offer to a fetch whose leader has allowed parking. The caller must call unpark when the fetch is recalled or ends.
-func (f *fetcher) offerParking(req *kmsg.FetchRequest) (unpark func()) {
-	link := faultscore.Link{Peer: f.source, Direction: faultscore.Outbound}
-	offer := protocol.ParkingOffer{Fetchers: f.ps.fetchers.countActive(f.source)}
-	unpark = func() {}
-	if !f.ps.clock.Now().Before(f.activeUntil) && f.ps.faults.MayPark(link) {
-		offer.MaxWait = f.nextDelay(min(f.parkFor, maxParking))
-		unpark = f.ps.faults.Park(link, offer.Fetchers, offer.MaxWait)
-	}
-	protocol.OfferParking(req, offer) // A leader of release 0.9.0 accepts a recall only with an offer, even one without a wait.
-	return unpark
-}
-
-// keepPolling postpones parking. A follower cannot tell a parked fetch from a failed leader, so it would otherwise not monitor a leader between two writes.
-func (f *fetcher) keepPolling() { f.activeUntil = f.ps.clock.Now().Add(activePeriod) }
-
-// countActive returns the number of fetchers that have partitions of a leader.
-func (fs *fetchers) countActive(source kafka.BrokerID) (n int) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	for index := range max(1, fs.perSource) {
-		if f := fs.all[fetcherKey{source, index}]; f != nil && f.hasPartitions.Load() {
-			n++
-		}
-	}
-	return n
 }

@@ -76,7 +76,7 @@ func (s *source) respondIdle() *kmsg.FetchRequest {
 
 // followsParking returns the source of the partition orders-0, to which the follower may offer parking.
 func (w *world) followsParking(t *testing.T) *source {
-	w.ps.faults = noWitnesses{}
+	w.ps.client.Faults = noWitnesses{}
 	s := w.follows(t)
 	s.recalls = make(chan context.Context, 10)
 	w.publish(topic("orders"), partition("orders", 0, other, self))

@@ -16,6 +16,7 @@ type Partition struct {
 	name    kafka.TopicPartition
 	topicID kafka.TopicID
 	owner   *Partitions
+	tier    Tier // nil if Config.Tier is
 	// log is nil if the log could not be opened. It is replaced when storage reopens the log.
 	log atomic.Pointer[storage.Log]
 
@@ -24,8 +25,6 @@ type Partition struct {
 	cold   atomic.Pointer[pendingState]
 	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. openMu guards it.
 	wasRefused bool
-	// ledTiered is the latest leader epoch in which this process has led the partition while its topic was tiered, or nil.
-	ledTiered atomic.Pointer[kafka.LeaderEpoch]
 	// preserved is what an unfinished repair has set aside, or nil.
 	preserved atomic.Pointer[preservedPrefix]
 	// pendingTruncation is nil unless corruption has prevented the last change of the follower's log.
@@ -186,4 +185,12 @@ func (p *Partition) wakeAll() {
 	p.changed()
 	p.fetches.all()
 	p.commits.all()
+}
+
+// CheckLeader returns a protocol error unless the replica is online and leads in the given epoch, which may be kafka.NoEpoch.
+func (p *Partition) CheckLeader(epoch kafka.LeaderEpoch) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_, err := p.leaderCore(epoch)
+	return err
 }

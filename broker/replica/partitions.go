@@ -7,9 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	faultscore "kvorum/broker/faults/core"
-	"kvorum/broker/remote/reader"
 	"kvorum/broker/repair"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -40,8 +39,8 @@ type Config struct {
 	// Incarnations is notified when a replica has lost records. It must be set if Dirs detects losses.
 	Incarnations Incarnations
 	// Peers connects to the leaders of the partitions that this broker follows, and Fetch configures the fetches.
-	Peers Peers
-	Fetch FetchConfig
+	Peers follower.Peers
+	Fetch follower.FetchConfig
 	// RackAware redirects consumers to a replica in their rack (replica.selector.class is RackAwareReplicaSelector).
 	RackAware bool
 	// AcksAllWhileUnconfirmed rejects records with acks=0 or acks=1 while the image is unconfirmed (kvorum.serve.without.quorum.acks.all).
@@ -57,19 +56,16 @@ type Config struct {
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
 	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
-	// Remote reads from remote storage. It is nil if tiered storage is disabled.
-	Remote *reader.Reader
+	// Tier returns the remote tier of a new partition. It may be nil if no topic has ever been tiered.
+	Tier func(*Partition) Tier
 	// CheckWritable returns a protocol error if a topic is read-only. It must not block, and must know an image before Publish does. It may be nil.
 	CheckWritable func(kafka.TopicID) error
 }
 
 // FaultMonitor is notified of replica fetches, which show that other brokers are reachable. It is implemented by faults.Monitor.
 type FaultMonitor interface {
-	RecordFetch(follower kafka.BrokerID) (reachable bool)
-	RecordResponse(leader kafka.BrokerID)
-	MayPark(faultscore.Link) bool
-	Park(l faultscore.Link, fetchers int, maxWait time.Duration) (unpark func())
-	DiskStalled() bool
+	follower.FaultMonitor
+	RecordFetch(from kafka.BrokerID) (reachable bool)
 }
 
 // Partitions holds all replicas of this broker. Publish and Close must not be called concurrently. All other methods are safe for concurrent use.
@@ -93,22 +89,19 @@ type Partitions struct {
 	sampled        sampledPartitions
 	unparked       unparkSignals
 
-	remote         *reader.Reader
-	remoteTuning   atomic.Pointer[config.RemoteTuning]
-	bootstrapSlots chan struct{} // holds one element for each running bootstrap
-	untiering      untiering
+	newTier      func(*Partition) Tier
+	remoteTuning atomic.Pointer[config.RemoteTuning]
 
 	incarnations Incarnations
 	losses       losses
 
 	brokerEpoch          func() kafka.BrokerEpoch
 	isrs, dirAssignments *reports
-	peers                Peers
-	rules                FetchConfig
 	rackAware            bool
 	// leaderThrottle and followerThrottle are the leader-side and follower-side replication throttles.
 	leaderThrottle, followerThrottle *throttle
-	fetchers                         *fetchers
+	client                           *follower.Client
+	fetchers                         *follower.Fetchers
 	journal                          *journal
 	truncationGuard                  *TruncationGuard
 	repairer                         *repair.Repairer
@@ -138,7 +131,7 @@ func New(c Config) *Partitions {
 	ps := &Partitions{
 		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, started: now, steady: clock.SteadyFrom(now), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
-		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), peers: c.Peers, rules: c.Fetch, rackAware: c.RackAware,
+		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), newTier: c.Tier, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, checkWritable: c.CheckWritable,
 		faults:         c.Faults,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
@@ -148,10 +141,12 @@ func New(c Config) *Partitions {
 	ps.leaderThrottle = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)
 	ps.lease.update(func() { ps.lease.core.DurationMs = c.Lease.Milliseconds() })
-	ps.remote, ps.bootstrapSlots = c.Remote, make(chan struct{}, maxBootstraps)
-	ps.untiering.wake, ps.untiering.pending = make(chan struct{}, 1), map[*Partition]string{}
+	ps.client = &follower.Client{
+		Self: c.Self, Peers: c.Peers, Fetch: c.Fetch, Image: ps.image.Load, BrokerEpoch: c.BrokerEpoch, Throttle: ps.followerThrottle, Faults: c.Faults,
+		Clock: c.Clock, Log: c.Log,
+	}
 	ps.TuneRemote(config.RemoteTuning{})
-	ps.fetchers = newFetchers(ps)
+	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { flushAll(all) })
 	ps.journal = newJournal(ps, c.FS)
 	ps.truncationGuard = newTruncationGuard(ps, c.FS)
 	ps.repairer = repair.New(repair.Config{Self: c.Self, Dirs: c.Dirs, Replicas: repairHost{ps}, Clock: c.Clock, Log: c.Log})
@@ -159,6 +154,12 @@ func New(c Config) *Partitions {
 	ps.moveRate.Store(ps.newSettings(image.Empty()).layers.Number(moveRateKey))
 	return ps
 }
+
+// Client returns the client with which the replicas send requests to other brokers.
+func (ps *Partitions) Client() *follower.Client { return ps.client }
+
+// Fetchers returns the fetchers of the partitions that this broker follows.
+func (ps *Partitions) Fetchers() *follower.Fetchers { return ps.fetchers }
 
 // nowMs returns the monotonic time by which follower lag is measured. With the wall clock, a forward step would make all followers appear to lag
 // simultaneously.

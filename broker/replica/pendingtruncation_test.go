@@ -28,8 +28,8 @@ func blockTruncation(t *testing.T, w *pair, epochs ...kafka.LeaderEpoch) (diverg
 	for range epochs {
 		w.publish(elect("orders", 0, other), isr("orders", 0, other, third))
 	}
-	q, _ := p.nextFetch()
-	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: q.Offset - 1}}, nil); err == nil {
+	q, _ := p.NextFetch()
+	if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: q.Offset - 1}}, nil); err == nil {
 		t.Fatal("the corruption did not prevent the truncation")
 	}
 	guard := w.follower.ps.truncationGuard
@@ -130,8 +130,8 @@ func TestCopyThatMayHideADivergenceWaitsForTheFetcher(t *testing.T) {
 	if swapped, err := c.swap(); swapped || err != nil {
 		t.Fatalf("got %t and %v before the leader has seen the log, want no swap and no error", swapped, err)
 	}
-	q, _ := p.nextFetch()
-	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: 80, Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}}, nil); err != nil {
+	q, _ := p.NextFetch()
+	if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: 80, Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	if swapped, err := c.swap(); !swapped || err != nil {

@@ -124,7 +124,7 @@ func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceRes
 		return ProduceResult{Err: err}
 	}
 	if in.Refusal != nil {
-		if err := p.leads(); err != nil {
+		if err := p.CheckLeader(kafka.NoEpoch); err != nil {
 			return ProduceResult{Err: err}
 		}
 		return ProduceResult{Err: in.Refusal}
@@ -133,14 +133,6 @@ func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceRes
 	a.Origin, a.NowMs, a.Guard = producer.Client, o.NowMs, in.Guard
 	done, leaderGen, err := p.append(in.Records, a)
 	return ProduceResult{Err: err, Appended: done, partition: p, leaderGen: leaderGen, bytes: len(in.Records)}
-}
-
-// leads returns nil if this broker is the partition's leader, and otherwise the error for the client.
-func (p *Partition) leads() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	_, err := p.leaderCore(kafka.NoEpoch)
-	return err
 }
 
 // awaitAcks waits until the records may be acknowledged, and sets an error in each result that is not ready in time. If this broker is the only ISR member,

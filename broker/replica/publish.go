@@ -226,7 +226,7 @@ func (p *Partition) end(why error) {
 
 // stop ends the partition's role and makes it fail every request with why. The caller must hold openMu.
 func (p *Partition) stop(why error) {
-	p.owner.fetchers.remove(p)
+	p.owner.fetchers.Remove(p)
 	p.role.Lock()
 	defer p.role.Unlock()
 	p.owner.moves.drop(p)
@@ -243,6 +243,9 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 	p := ps.known(tp)
 	if p == nil {
 		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
+		if ps.newTier != nil {
+			p.tier = ps.newTier(p)
+		}
 		p.cold.Store(c)
 		if !ps.unconfirmed.Load() {
 			_ = ps.restoreRetained(p) // openLog retries, and fails if the log cannot be restored

@@ -2,17 +2,15 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	remotecore "kvorum/broker/remote/core"
-	"kvorum/broker/remote/reader"
 	"kvorum/broker/repair"
-	repaircore "kvorum/broker/repair/core"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -20,6 +18,9 @@ import (
 )
 
 // This file connects package repair to the partitions, their other replicas and the bucket.
+
+// peerTimeout limits how long another replica may stay silent, so that a hung broker delays other repairs only briefly.
+const peerTimeout = 5 * time.Second
 
 // Repairs returns the repairer of corrupt ranges.
 func (ps *Partitions) Repairs() *repair.Repairer { return ps.repairer }
@@ -105,7 +106,7 @@ func (h repairHost) SetAside(t storage.Tail) error {
 }
 
 func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll func(), err error) {
-	ps, links := h.ps, map[kafka.BrokerID]Link{}
+	ps, links := h.ps, map[kafka.BrokerID]follower.Link{}
 	p, state := ps.known(l.Partition()), ps.image.Load().Partition(l.TopicID(), l.Partition().Partition)
 	if p == nil || state == nil {
 		return nil, nil, ps.absent(l.Partition())
@@ -121,25 +122,27 @@ func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll f
 			sources = append(sources, repair.Source{Name: fmt.Sprintf("broker %d", id), InSync: i < len(state.ISR), Read: read})
 		}
 	}
-	if ps.tiered(l) {
-		sources = append(sources, repair.Source{Name: "the bucket", Read: p.readBucket, Snapshot: p.bucketSnapshot})
+	if p.tiered(l) {
+		sources = append(sources, p.tier.RepairSource())
 	}
 	return sources, func() {
 		for _, link := range links {
 			link.Close()
 		}
 		if l.DeletionNote().Overcompacted() { // An idle follower must compare a loss that it has inherited with its leader's.
-			ps.fetchers.wake(p)
+			ps.fetchers.Wake(p)
 		}
 	}, nil
 }
 
 // readPeer sends a range read to another replica. It adds a new connection to links.
-func (p *Partition) readPeer(ctx context.Context, links map[kafka.BrokerID]Link, id kafka.BrokerID, from kafka.Offset, maxBytes int) (repair.Reply, error) {
+func (p *Partition) readPeer(
+	ctx context.Context, links map[kafka.BrokerID]follower.Link, id kafka.BrokerID, from kafka.Offset, maxBytes int,
+) (repair.Reply, error) {
 	ctx, cancel := clock.WithIdleTimeout(ctx, peerTimeout)
 	defer cancel()
 	if links[id] == nil {
-		link, err := p.owner.dial(ctx, id)
+		link, err := p.owner.client.Dial(ctx, id)
 		if err != nil {
 			return repair.Reply{}, err
 		}
@@ -149,67 +152,9 @@ func (p *Partition) readPeer(ctx context.Context, links map[kafka.BrokerID]Link,
 	if err != nil {
 		return repair.Reply{}, err
 	}
-	partition, err := onlyPartition(resp)
+	partition, err := follower.OnlyPartition(resp)
 	if err != nil {
 		return repair.Reply{}, err
 	}
 	return repair.ReplyIn(partition, from)
-}
-
-// readBucket reads the remote copy of records, even if they are also local.
-func (p *Partition) readBucket(ctx context.Context, from kafka.Offset, maxBytes int) (repair.Reply, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
-	defer cancel()
-	layout := p.Log().Outline()
-	end, loaded := p.owner.remote.CopiedEnd(p.remoteID(), layout)
-	if !loaded {
-		return repair.Reply{}, errors.New("the list of remote segments is not loaded yet")
-	}
-	if from >= end {
-		return repair.Reply{Answer: repaircore.Ends}, nil
-	}
-	layout.Segments[0].Base = min(end, layout.End) // The reader stops at the first local segment.
-	for {
-		woken, wake := context.WithCancel(ctx)
-		got, err := p.owner.remote.Read(p.remoteID(), layout, reader.Request{Offset: from, MaxBytes: maxBytes, MinOne: true, Wake: wake})
-		if err == nil && got.Pending {
-			<-woken.Done()
-			err = ctx.Err()
-		}
-		if wake(); err != nil || !got.Pending {
-			return repair.Reply{Answer: repaircore.Intact, Next: got.End, Records: got.Records}, err
-		}
-	}
-}
-
-// bucketSnapshot implements repair.Source.Snapshot. It skips the remote segments that end too late or in another history, and damaged snapshots.
-func (p *Partition) bucketSnapshot(ctx context.Context, until kafka.Offset) ([]byte, kafka.Offset, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.owner.rules.Timeout)
-	defer cancel()
-	l := p.Log()
-	for last := until - 1; last >= l.LogStart(); {
-		segment, start, err := p.owner.remote.Bootstrap(ctx, p.remoteID(), l.EpochAt(last), last)
-		if damaged, ok := errors.AsType[*reader.DamagedStateError](err); ok {
-			last = damaged.Start - 1
-			continue
-		}
-		if err != nil {
-			return nil, 0, err
-		}
-		if start.End <= until && len(start.ProducerSnapshot) > 0 && lastEpochOf(segment) == l.EpochAt(segment.Last) {
-			return start.ProducerSnapshot, start.End, nil
-		}
-		last = segment.Start - 1
-	}
-	return nil, l.LogStart(), nil
-}
-
-// lastEpochOf returns the leader epoch of the last record of a remote segment.
-func lastEpochOf(segment remotecore.Segment) kafka.LeaderEpoch {
-	for _, e := range slices.Backward(segment.Epochs) {
-		if e.Start <= segment.Last {
-			return e.Epoch
-		}
-	}
-	return kafka.NoEpoch
 }

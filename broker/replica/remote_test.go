@@ -15,6 +15,7 @@ import (
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/reader"
+	"kvorum/broker/remote/tier"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/config"
@@ -25,8 +26,10 @@ import (
 // tieredPair is a leader of a tiered partition and an empty follower, which share a directory store.
 type tieredPair struct {
 	*pair
-	root    string
-	catalog remote.Catalog // not modified once the reader runs
+	root        string
+	reader      *reader.Reader
+	leaderTiers *tier.Tiers
+	catalog     remote.Catalog // not modified once the reader runs
 	// unloaded hides the catalog, and hung makes downloads wait until they are canceled. hungIndexes does so only for the indexes.
 	unloaded, hung, hungIndexes atomic.Bool
 	// localStart and skipEnd are the leader's offsets.
@@ -86,7 +89,12 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	must(t, err)
 	r := reader.New(reader.Config{Store: hangingStore{store, w}, Catalogs: w, CacheBytes: 64 << 20})
 	for _, b := range []*world{w.leader, w.follower} {
-		b.ps.remote, b.ps.static = r, map[string]string{"remote.log.storage.system.enable": "true"}
+		tiers := tier.New(r, b.ps.client)
+		b.ps.newTier = func(p *Partition) Tier { return tiers.Attach(p) }
+		if w.reader = r; b == w.leader {
+			w.leaderTiers = tiers
+		}
+		b.ps.static = map[string]string{"remote.log.storage.system.enable": "true"}
 		b.ps.layers.Store(nil)
 	}
 	state := partition("orders", 0, other, self)
@@ -94,7 +102,7 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	w.publish(topic("orders"), topicConfig("orders", "internal.segment.bytes", "600"), topicConfig("orders", "remote.storage.enable", "true"),
 		topicConfig("orders", "retention.ms", "-1"), topicConfig("orders", "local.retention.bytes", "1"), state)
 	w.connect()
-	w.follower.ps.rules.MaxWait = 10 * time.Millisecond
+	w.follower.ps.client.Fetch.MaxWait = 10 * time.Millisecond
 	fill(w)
 	p := w.leader.led("orders")
 	segments := p.Log().Layout().Segments
@@ -103,8 +111,9 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 		must(t, err)
 		segment := remote.Segment{ID: remote.SegmentID{byte(i + 1)}, Start: local.Base, Last: s.End - 1, MaxTimestampMs: local.MaxTimestampMs,
 			Epochs: []kafka.EpochStart{{Epoch: p.Log().EpochAt(local.Base), Start: local.Base}}, Size: int32(s.Size)}
-		_, err = object.Upload(t.Context(), store, object.Source{Partition: p.remoteID(), Segment: segment, Log: s,
-			Indexes: object.Indexes{s.OffsetIndex, s.TimeIndex, s.ProducerSnapshot, s.LeaderEpochs, s.TransactionIndex}}, object.Options{ChunkSize: 256})
+		_, err = object.Upload(t.Context(), store, object.Source{Partition: remote.Partition{TopicPartition: p.name, TopicID: p.topicID}, Segment: segment,
+			Log: s, Indexes: object.Indexes{s.OffsetIndex, s.TimeIndex, s.ProducerSnapshot, s.LeaderEpochs, s.TransactionIndex}},
+			object.Options{ChunkSize: 256})
 		s.Release()
 		must(t, err)
 		must(t, w.catalog.Apply(remote.Record{Type: remote.SegmentAdded, Segment: segment}))
@@ -182,7 +191,7 @@ func TestFollowerStartsAfterARemoteSegment(t *testing.T) {
 		w := newTieredPair(t)
 		must(t, w.leader.led("orders").AdvanceLogStart(0, 10))
 		w.follower.ps.TuneRemote(config.RemoteTuning{FollowerFromLastTiered: lastTiered})
-		background(t, w.follower.ps.fetchers.run)
+		background(t, w.follower.ps.fetchers.Run)
 		l, want := w.replica(t).Log(), w.localStart
 		if lastTiered {
 			want = w.skipEnd
@@ -198,7 +207,7 @@ func TestMoveAndRepairKeepTheLogStart(t *testing.T) {
 	w := newTieredPair(t)
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { w.follower.ps.fetchers.run(ctx) })
+	running.Go(func() { w.follower.ps.fetchers.Run(ctx) })
 	p := w.replica(t)
 	eventually(t, "the follower to catch up", func() bool { return p.HighWatermark() == 100 })
 	stop()
@@ -235,7 +244,7 @@ func TestRemoteReadReportsAnAbortInTheLocalLog(t *testing.T) {
 
 func TestDeleteRecordsBelowTheLocalStart(t *testing.T) {
 	w := newTieredPair(t)
-	background(t, w.follower.ps.fetchers.run)
+	background(t, w.follower.ps.fetchers.Run)
 	r := w.leader.ps.DeleteRecords(t.Context(), testTimeout, []DeleteRecordsPartition{{tp("orders", 0), 15}}, nil)[0]
 	if l := w.leader.led("orders").Log(); r.Err != nil || r.LowWatermark != 15 || l.LocalStart() != w.localStart {
 		t.Fatalf("got %+v with local start %d", r, l.LocalStart())
@@ -251,7 +260,7 @@ func TestFollowerStartsWhereANewEpochBegins(t *testing.T) {
 		w.publish(elect("orders", 0, other))
 		w.produce(6)
 	})
-	background(t, w.follower.ps.fetchers.run)
+	background(t, w.follower.ps.fetchers.Run)
 	l := w.replica(t).Log()
 	eventually(t, "the follower to catch up", func() bool { return l.HighWatermark() == 100 })
 	if got, want := l.RecentEpochs(), []kafka.EpochStart{{}, {Epoch: 1, Start: 40}}; l.LocalStart() != 40 || !slices.Equal(got, want) {
@@ -269,34 +278,24 @@ func TestFollowerRejectsASegmentOfAnotherHistory(t *testing.T) {
 	// The leader's log is truncated as after an unclean election, so the third remote segment continues with records that the log does not have.
 	must(t, w.leader.led("orders").Log().TruncateTo(50))
 	w.publish(elect("orders", 0, other))
-	q := remoteStartQuery{p: w.replica(t), at: core.FetchRequest{LeaderEpoch: 1, LastEpoch: kafka.NoEpoch}, link: directPeer{w.leader}}
-	if start, err := q.after(t.Context(), kafka.EpochOffset{Offset: 49}); start != nil || err == nil {
+	p := w.replica(t)
+	leader, err := w.follower.ps.client.Open(t.Context(), other, p, 1)
+	must(t, err)
+	if start, err := leader.StartAfter(t.Context(), p.tier, kafka.EpochOffset{Offset: 49}); start != nil || err == nil {
 		t.Fatalf("got %+v, %v", start, err)
 	}
 }
 
 func TestFollowerCopiesTheLocalLogIfTheBucketIsDown(t *testing.T) {
+	t.Parallel()
 	w := newTieredPair(t)
 	must(t, w.leader.led("orders").AdvanceLogStart(0, w.localStart))
 	must(t, os.RemoveAll(w.root))
 	w.follower.ps.TuneRemote(config.RemoteTuning{FollowerFromLastTiered: true})
 	p := w.replica(t)
-	f := w.follower.ps.fetchers.byPartition[p]
-	f.receive()
-	for _, l := range f.states {
-		// The test skips the delays between the attempts.
-		eventually(t, "the follower to catch up", func() bool {
-			if l.delayedUntil = (time.Time{}); l.bootstrap != nil {
-				f.checkBootstrap(l)
-				return false
-			}
-			f.resume(l)
-			_, err := f.fetchOnce(t.Context())
-			must(t, err)
-			return p.HighWatermark() == 100
-		})
-		if !l.copiesAll || p.Log().LocalStart() != w.localStart {
-			t.Errorf("fell back: %t, local start %d", l.copiesAll, p.Log().LocalStart())
-		}
+	background(t, w.follower.ps.fetchers.Run)
+	eventually(t, "the follower to catch up", func() bool { return p.HighWatermark() == 100 })
+	if failed := w.reader.Counts()["orders"].BootstrapErrors; failed == 0 || p.Log().LocalStart() != w.localStart {
+		t.Errorf("%d bootstraps failed, local start %d", failed, p.Log().LocalStart())
 	}
 }

@@ -29,7 +29,7 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 					}
 				}
 			})
-			w.leader.ps.rules.Timeout = testTimeout
+			w.leader.ps.client.Fetch.Timeout = testTimeout
 			b, l, want := w.leader, w.leader.led("orders").Log(), open+5
 			if test.inside { // The follower rolls after the first batch of the third remote segment.
 				source := l

@@ -84,7 +84,7 @@ func (ps *Partitions) runRepairs(ctx context.Context) {
 func (r *repairs) repairAll(ctx context.Context) {
 	hosted := r.ps.Hosted()
 	for _, p := range hosted {
-		p.skipRemotePrefix() // A broker that has just started could not do this before its metadata was confirmed.
+		p.reconsiderTier() // A broker that has just started could not do this before its metadata was confirmed.
 	}
 	var dueMs int64
 	for i := 0; i < len(hosted) && ctx.Err() == nil; {
@@ -284,7 +284,7 @@ func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.Repa
 		if err != nil {
 			return err
 		}
-		ps.followerThrottle.count(p.name, n)
+		ps.followerThrottle.Count(p.name, n)
 		if c.readyToSwap() {
 			if done, err := c.swap(); done || err != nil {
 				return err
@@ -307,7 +307,7 @@ func (c *repairCopy) wait(ctx context.Context) error {
 		if state == nil || state.Leader != c.source || state.LeaderEpoch != c.follower.Epoch() {
 			return errLeaderChanged
 		}
-		pause := c.ps.followerThrottle.exceeded(c.p.name)
+		pause := c.ps.followerThrottle.Exceeded(c.p.name)
 		if ctx.Err() != nil || pause == 0 {
 			return ctx.Err()
 		}

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -25,9 +26,9 @@ import (
 // directPeer lets one world's replicas fetch directly from another world. Like any Link, it is not safe for concurrent use.
 type directPeer struct{ leader *world }
 
-func (r directPeer) Endpoint() string                                   { return "INTERNAL" }
-func (r directPeer) Dial(context.Context, kafka.Endpoint) (Link, error) { return r, nil }
-func (r directPeer) Close()                                             {}
+func (r directPeer) Endpoint() string                                            { return "INTERNAL" }
+func (r directPeer) Dial(context.Context, kafka.Endpoint) (follower.Link, error) { return r, nil }
+func (r directPeer) Close()                                                      {}
 
 func (r directPeer) DoInterruptible(ctx, _ context.Context, req kmsg.Request) (kmsg.Response, error) {
 	return r.Do(ctx, req)
@@ -68,14 +69,14 @@ func (r directPeer) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fet
 		for _, p := range t.Partitions {
 			in := FetchPartition{TopicPartition: tp(topic.Name, int(p.Partition)), Offset: kafka.Offset(p.FetchOffset),
 				LogStart: kafka.Offset(p.LogStartOffset), MaxBytes: int(p.PartitionMaxBytes),
-				LeaderEpoch: kafka.LeaderEpoch(p.CurrentLeaderEpoch), LastEpoch: kafka.LeaderEpoch(p.LastFetchedEpoch), Note: NoteIn(&p.UnknownTags)}
+				LeaderEpoch: kafka.LeaderEpoch(p.CurrentLeaderEpoch), LastEpoch: kafka.LeaderEpoch(p.LastFetchedEpoch), Note: core.NoteIn(&p.UnknownTags)}
 			got := r.leader.ps.Fetch(ctx, o, []FetchPartition{in}, nil)[0]
 			q := kmsg.NewFetchResponseTopicPartition()
 			q.Partition, q.ErrorCode, q.HighWatermark, q.LogStartOffset = p.Partition, int16(errcode.CodeOf(got.Err)), int64(got.HighWatermark),
 				int64(got.LogStart)
 			q.DivergingEpoch.Epoch, q.DivergingEpoch.EndOffset = int32(got.Diverging.Epoch), int64(got.Diverging.Offset)
 			if got.Note != nil {
-				SetNote(&q.UnknownTags, *got.Note)
+				core.SetNote(&q.UnknownTags, *got.Note)
 			}
 			var err error
 			if q.RecordBatches, err = got.Records.AppendTo(nil); err != nil {
@@ -151,8 +152,8 @@ func (w *pair) publish(records ...record.Record) {
 
 // connect must be called after each start of the follower.
 func (w *pair) connect() {
-	w.follower.ps.peers = directPeer{w.leader}
-	w.follower.ps.rules = FetchConfig{Fetchers: 1, MaxBytes: 500, ResponseBytes: 10 << 20, MinBytes: 1, Timeout: testTimeout}
+	w.follower.ps.client.Peers = directPeer{w.leader}
+	w.follower.ps.client.Fetch = follower.FetchConfig{Fetchers: 1, MaxBytes: 500, ResponseBytes: 10 << 20, MinBytes: 1, Timeout: testTimeout}
 	w.repairs = &repairs{ps: w.follower.ps, backoffs: map[*Partition]*repairBackoff{}}
 	w.publish(&record.RegisterBrokerRecord{BrokerID: other, BrokerEpoch: epochOf(other), IncarnationID: kafka.UUID{2},
 		EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker2", Port: 9092}}})
@@ -172,7 +173,7 @@ func (w *pair) sync(t *testing.T) {
 	t.Helper()
 	p := w.replica(t)
 	for {
-		q, ok := p.nextFetch()
+		q, ok := p.NextFetch()
 		if !ok {
 			t.Fatal("the follower has nothing to fetch")
 		}
@@ -187,7 +188,7 @@ func (w *pair) sync(t *testing.T) {
 		if err != nil || got.Err != nil {
 			t.Fatal(err, got.Err)
 		}
-		if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
+		if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
 			Records: len(data) > 0, Note: got.Note}, data); err != nil {
 			t.Fatal(err)
 		}

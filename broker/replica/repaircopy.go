@@ -9,8 +9,8 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
-	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -21,7 +21,7 @@ type repairCopy struct {
 	p        *Partition
 	remedy   core.RepairMethod
 	source   kafka.BrokerID
-	link     Link
+	link     *follower.Source
 	log      *storage.Log // the copy
 	follower *core.Follower
 	progress core.RepairProgress // used only with core.CopyAsReplica
@@ -46,7 +46,7 @@ func (ps *Partitions) newRepairCopy(ctx context.Context, p *Partition, remedy co
 	if err != nil {
 		return nil, err
 	}
-	link, err := ps.dial(ctx, state.Leader)
+	link, err := ps.client.Open(ctx, state.Leader, p, state.LeaderEpoch)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (ps *Partitions) copyOf(ctx context.Context, p *Partition, leader kafka.Bro
 	var leaderBytes int64
 	if l := p.Log(); l != nil && (l.LacksPrefix() || p.missesPrefix() || p.stale()) { // The copy may be much larger than the local log.
 		var err error
-		if leaderBytes, err = p.leaderLogSize(ctx, leader); err != nil {
+		if leaderBytes, err = ps.client.LogSize(ctx, leader, p.name); err != nil {
 			return nil, fmt.Errorf("request the log size from leader %d: %w", leader, err)
 		}
 	}
@@ -80,15 +80,9 @@ func (ps *Partitions) copyOf(ctx context.Context, p *Partition, leader kafka.Bro
 	return ps.dirs.Future(p.name)
 }
 
-func (c *repairCopy) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := clock.WithIdleTimeout(ctx, c.ps.rules.Timeout)
-	defer cancel()
-	return c.link.Do(ctx, req)
-}
-
 // nextFetch returns what the copy requests next. It flushes the copy first if that fetch could complete a reassignment.
 func (c *repairCopy) nextFetch() (core.FetchRequest, error) {
-	requested, ok := c.follower.NextFetch(PositionOf(c.log))
+	requested, ok := c.follower.NextFetch(follower.PositionOf(c.log))
 	switch {
 	case !ok:
 		return requested, errLeaderChanged
@@ -103,21 +97,20 @@ func (c *repairCopy) nextFetch() (core.FetchRequest, error) {
 
 // skipRemote restarts the copy of a tiered log after a remote segment, so that the copy does not download the records that are only remote.
 func (c *repairCopy) skipRemote(ctx context.Context) error {
-	if !c.ps.tiered(c.log) {
+	if !c.p.tiered(c.log) {
 		return nil
 	}
 	requested, err := c.nextFetch()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.ps.rules.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, c.ps.client.Fetch.Timeout)
 	defer cancel()
-	q := remoteStartQuery{p: c.p, at: requested, replicaLog: c.replicaLog(), link: c.link}
-	start, required, err := q.find(ctx)
+	start, required, err := c.link.RemoteStart(ctx, c.p.tier, requested, c.replicaLog())
 	switch {
 	case err == nil && start != nil:
 		return c.log.RestartFromRemote(*start)
-	case errors.Is(err, errDiverged):
+	case errors.Is(err, follower.ErrDiverged):
 		return nil // The next fetch truncates the copy.
 	case required:
 		return err
@@ -133,11 +126,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	requested.Note, requested.Noted = c.log.DeletionNote(), true // A note identifies the copy as a replica, although it may fetch as a consumer.
-	req, err := c.request(requested)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := c.send(ctx, req)
+	resp, err := c.link.Fetch(ctx, requested, c.replicaLog())
 	if err != nil {
 		return 0, err
 	}
@@ -146,7 +135,7 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	a.ReceivedMs = c.ps.nowMs()
-	d, ok := c.follower.HandleResponse(requested, a, PositionOf(c.log), EpochEndsOf(c.log))
+	d, ok := c.follower.HandleResponse(requested, a, follower.PositionOf(c.log), follower.EpochEndsOf(c.log))
 	if !ok {
 		return 0, errLeaderChanged
 	}
@@ -173,12 +162,6 @@ func (c *repairCopy) fetch(ctx context.Context) (int, error) {
 	return len(records), c.updateTarget(ctx)
 }
 
-// request builds a fetch from the end of the copy. It fetches as a consumer while the corrupt log is still following the leader, and as the replica
-// if there is no such log.
-func (c *repairCopy) request(requested core.FetchRequest) (*kmsg.FetchRequest, error) {
-	return c.p.fetchRequest(requested, c.replicaLog())
-}
-
 // replicaLog returns the copy if it fetches as the replica, and otherwise nil.
 func (c *repairCopy) replicaLog() *storage.Log {
 	if c.remedy == core.CopyAsReplica {
@@ -187,62 +170,16 @@ func (c *repairCopy) replicaLog() *storage.Log {
 	return nil
 }
 
-// fetchRequest builds a fetch of this partition alone, without a session. It fetches as a consumer if replicaLog is nil.
-func (p *Partition) fetchRequest(requested core.FetchRequest, replicaLog *storage.Log) (*kmsg.FetchRequest, error) {
-	ps := p.owner
-	req, rules := kmsg.NewPtrFetchRequest(), &ps.rules
-	req.ReplicaID = int32(Consumer)
-	if replicaLog != nil {
-		epoch := ps.brokerEpoch()
-		if epoch == kafka.NoBrokerEpoch {
-			return nil, errcode.New(errcode.StaleBrokerEpoch, "the broker is not registered")
-		}
-		req.ReplicaID, req.ReplicaState.ID, req.ReplicaState.Epoch = int32(ps.self), int32(ps.self), int64(epoch)
-	}
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(rules.MaxWait.Milliseconds()), rules.MinBytes, rules.MaxBytes
-	t, q := kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	t.Topic, t.TopicID = p.name.Topic, p.topicID
-	q.Partition, q.PartitionMaxBytes, q.FetchOffset = int32(p.name.Partition), rules.MaxBytes, int64(requested.Offset)
-	q.CurrentLeaderEpoch, q.LastFetchedEpoch = int32(requested.LeaderEpoch), int32(requested.LastEpoch)
-	if replicaLog != nil {
-		q.LogStartOffset = int64(replicaLog.LogStart())
-	}
-	if requested.Noted {
-		SetNote(&q.UnknownTags, requested.Note)
-	}
-	t.Partitions = append(t.Partitions, q)
-	req.Topics = append(req.Topics, t)
-	return req, nil
-}
-
-// onlyPartition extracts the single partition from a Fetch response.
-func onlyPartition(resp kmsg.Response) (*kmsg.FetchResponseTopicPartition, error) {
-	response, ok := resp.(*kmsg.FetchResponse)
-	if !ok || response.Version < minFetchVersion || response.ErrorCode == 0 && (len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1) {
-		return nil, fmt.Errorf("invalid Fetch response: expected version %d or later and exactly one partition", minFetchVersion)
-	}
-	if err := errcode.Code(response.ErrorCode).Err(); err != nil {
-		return nil, fmt.Errorf("fetch rejected: %w", err)
-	}
-	return &response.Topics[0].Partitions[0], nil
-}
-
 // read converts a Fetch response into the input for the core.
-func (c *repairCopy) read(ctx context.Context, resp kmsg.Response) (core.FetchResponse, []byte, error) {
-	p, err := onlyPartition(resp)
-	if err != nil {
-		return core.FetchResponse{}, nil, err
-	}
+func (c *repairCopy) read(ctx context.Context, p *kmsg.FetchResponseTopicPartition) (core.FetchResponse, []byte, error) {
 	switch code := errcode.Code(p.ErrorCode); code {
 	case errcode.None:
-		return toCoreResponse(p), p.RecordBatches, nil
+		return follower.ResponseOf(p), p.RecordBatches, nil
 	case errcode.OffsetOutOfRange:
-		note := NoteIn(&p.UnknownTags) // The next request reuses the response buffer.
-		a, err := c.ps.leaderOffsets(c.p.name, c.follower.Epoch(), func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
+		a, err := c.link.OutOfRange(ctx, core.NoteIn(&p.UnknownTags))
 		if err == nil && !a.OutOfRange {
 			err = fmt.Errorf("leader %d did not report its log start offset", c.source)
 		}
-		a.Note = note
 		return a, nil, err
 	case errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.NotLeaderOrFollower:
 		return core.FetchResponse{}, nil, errLeaderChanged
@@ -256,7 +193,7 @@ func (c *repairCopy) do(d core.LogChange, records []byte) error {
 	if err := c.ps.truncationGuard.preserve(c.log, d.DiscardsFrom, d.Discards); err != nil {
 		return err
 	}
-	return ApplyChange(c.log, d, records, c.ps.clock.Now().UnixMilli(), func() { c.log.SetHighWatermark(d.HighWatermark) })
+	return follower.ApplyChange(c.log, d, records, c.ps.clock.Now().UnixMilli(), func() { c.log.SetHighWatermark(d.HighWatermark) })
 }
 
 // updateTarget determines the offset that the copy must reach, if it is fetched in place of a log that cannot be opened.
@@ -267,10 +204,9 @@ func (c *repairCopy) updateTarget(ctx context.Context) error {
 	if c.progress.Fetched(); !c.progress.NeedsLeaderEnd() {
 		return nil
 	}
-	end, ok, err := c.ps.listOffset(c.p.name, c.follower.Epoch(), Latest,
-		func(req kmsg.Request) (kmsg.Response, error) { return c.send(ctx, req) })
+	end, ok, err := c.link.LogEnd(ctx)
 	if err == nil && ok {
-		c.progress.LeaderEnd(end.Offset)
+		c.progress.LeaderEnd(end)
 	}
 	return err
 }
@@ -318,7 +254,7 @@ func (c *repairCopy) swap() (bool, error) {
 			p.follower.Rebuilt()
 		}
 		p.mu.Unlock()
-		c.ps.fetchers.wake(p)
+		c.ps.fetchers.Wake(p)
 	}
 	return err == nil, err
 }
@@ -409,7 +345,7 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 		return false, nil
 	}
 	for added := 0; replacement.LogEnd() < l.LogEnd(); {
-		at := PositionOf(replacement)
+		at := follower.PositionOf(replacement)
 		if added > maxTail || !core.TailFits(at, l.EpochAt(at.End-1)) {
 			return false, nil
 		}
@@ -418,7 +354,7 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 			return false, err
 		}
 		// The leader can still supply any awaited records that l lacks.
-		if err := appendFrom(replacement, l.DeletionNote().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
+		if err := follower.AppendCompacted(replacement, l.DeletionNote().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)

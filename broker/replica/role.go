@@ -28,7 +28,7 @@ func coreState(a assignment, im *image.Image, minISR int) core.State {
 
 // applyRole makes the partition a leader or a follower, as the image specifies.
 func (p *Partition) applyRole(a assignment, s core.State) {
-	defer p.skipRemotePrefix()
+	defer p.reconsiderTier()
 	p.trackLoss(a.state)
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()
@@ -53,12 +53,12 @@ func (p *Partition) applyRole(a assignment, s core.State) {
 	// Both roles start from the log end offset, which other brokers then count as durable. An error has taken the log offline.
 	_ = p.flushInRole()
 	if leads {
-		p.owner.fetchers.remove(p)
+		p.owner.fetchers.Remove(p)
 		p.makeLeader(s)
 		return
 	}
 	p.makeFollower(a.state)
-	p.owner.fetchers.assign(p, a.state)
+	p.owner.fetchers.Assign(p, a.state.Leader)
 }
 
 // makeFollower makes the partition a follower (Partition.makeFollower in Apache Kafka). It does not truncate the log. The first fetch finds the diverging

@@ -15,7 +15,7 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.reportISRs(ctx) })
 	work.Go(func() { ps.reportDirectories(ctx) })
 	work.Go(func() { ps.watchLag(ctx) })
-	work.Go(func() { ps.fetchers.run(ctx) })
+	work.Go(func() { ps.fetchers.Run(ctx) })
 	work.Go(func() { ps.openCold(ctx) })
 	work.Go(func() { ps.runMoves(ctx) })
 	work.Go(func() { ps.repairer.Run(ctx) })

@@ -80,8 +80,8 @@ func TestRecordsAboveAStaleHighWatermarkAreSetAsideWithoutAnAlarm(t *testing.T) 
 // diverge tells the follower of a partition that the leader's epoch 0 ends at an offset.
 func (w *world) diverge(name string, offset kafka.Offset) error {
 	p := w.led(name)
-	q, _ := p.nextFetch()
-	_, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
+	q, _ := p.NextFetch()
+	_, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: 0, Offset: offset}}, nil)
 	return err
 }
 
@@ -116,8 +116,8 @@ func TestAFollowerDoesNotTruncateWithoutSpaceForTheCopy(t *testing.T) {
 	w.wantProblem(problem.TruncationBlocked)
 
 	p := w.led("orders")
-	q, _ := p.nextFetch()
-	if _, err := p.applyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: 10}, nil); err != nil {
+	q, _ := p.NextFetch()
+	if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: 10}, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.wantProblem() // The truncation is no longer needed.

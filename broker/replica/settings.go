@@ -148,7 +148,7 @@ func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, conf
 	}
 	if configs {
 		p.Log().SetConfig(set.of(p.name.Topic).log)
-		p.skipRemotePrefix()
+		p.reconsiderTier()
 	} else if !anyOf(state.Replicas, brokers) {
 		return
 	}

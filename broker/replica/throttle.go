@@ -93,8 +93,8 @@ func (t *throttle) isThrottled(tp kafka.TopicPartition) bool {
 	return list.all || found
 }
 
-// rateOf returns the limit in bytes per second, and reports whether this broker's replica of tp is throttled.
-func (t *throttle) rateOf(tp kafka.TopicPartition) (rate float64, throttled bool) {
+// RateOf returns the limit in bytes per second, and reports whether this broker's replica of tp is throttled.
+func (t *throttle) RateOf(tp kafka.TopicPartition) (rate float64, throttled bool) {
 	if t.topicCount.Load() == 0 {
 		return 0, false
 	}
@@ -103,8 +103,8 @@ func (t *throttle) rateOf(tp kafka.TopicPartition) (rate float64, throttled bool
 	return t.meter.Bound, t.isThrottled(tp)
 }
 
-// count records the bytes of a throttled partition, whether or not the replica is in sync.
-func (t *throttle) count(tp kafka.TopicPartition, bytes int) {
+// Count records the bytes of a throttled partition, whether or not the replica is in sync.
+func (t *throttle) Count(tp kafka.TopicPartition, bytes int) {
 	if t.topicCount.Load() == 0 || bytes == 0 {
 		return
 	}
@@ -115,9 +115,9 @@ func (t *throttle) count(tp kafka.TopicPartition, bytes int) {
 	}
 }
 
-// exceeded returns how long an out-of-sync replica must wait for the rate to fall within the limit, or 0 if it need not wait. The wait is at most one
+// Exceeded returns how long an out-of-sync replica must wait for the rate to fall within the limit, or 0 if it need not wait. The wait is at most one
 // sample window.
-func (t *throttle) exceeded(tp kafka.TopicPartition) time.Duration {
+func (t *throttle) Exceeded(tp kafka.TopicPartition) time.Duration {
 	if t.topicCount.Load() == 0 {
 		return 0
 	}

@@ -61,39 +61,39 @@ func testThrottle(t *testing.T) {
 	one, two := kafka.TopicPartition{Topic: "t", Partition: 1}, kafka.TopicPartition{Topic: "t", Partition: 2}
 	other := kafka.TopicPartition{Topic: "u", Partition: 1}
 	th := throttleOf("1:1", 1000)
-	th.count(two, 1<<30)
-	th.count(other, 1<<30)
-	if w := th.exceeded(one); w != 0 {
+	th.Count(two, 1<<30)
+	th.Count(other, 1<<30)
+	if w := th.Exceeded(one); w != 0 {
 		t.Fatalf("traffic of unthrottled replicas caused a wait of %v", w)
 	}
-	th.count(one, 1_000) // a second's worth: there is no burst
-	if w := th.exceeded(one); w != 0 {
+	th.Count(one, 1_000) // a second's worth: there is no burst
+	if w := th.Exceeded(one); w != 0 {
 		t.Fatalf("got a wait of %v within the limit, want none", w)
 	}
-	th.count(one, 1_000)
-	w := th.exceeded(one)
+	th.Count(one, 1_000)
+	w := th.Exceeded(one)
 	if w <= 0 || w > time.Second {
 		t.Fatalf("got a wait of %v above the limit, want up to 1s", w)
 	}
-	if w := th.exceeded(two); w != 0 {
+	if w := th.Exceeded(two); w != 0 {
 		t.Fatalf("an unthrottled replica waits %v", w)
 	}
 	// A sender that sends whenever it is allowed to achieves the configured rate and no more.
 	start, sent := time.Now(), 2_000
 	for time.Since(start) < time.Minute {
-		if wait := th.exceeded(one); wait > 0 {
+		if wait := th.Exceeded(one); wait > 0 {
 			time.Sleep(wait)
 			continue
 		}
-		th.count(one, 500)
+		th.Count(one, 500)
 		sent += 500
 	}
 	if sent < 55_000 || sent > 65_000 {
 		t.Fatalf("sent %d bytes in a minute at a limit of 1000 bytes per second", sent)
 	}
-	th.count(one, 1<<30)
+	th.Count(one, 1<<30)
 	th.updateTopic("t", nil, 1)
-	if w := th.exceeded(one); w != 0 {
+	if w := th.Exceeded(one); w != 0 {
 		t.Fatalf("got a wait of %v after the throttle was removed", w)
 	}
 }

@@ -4,55 +4,8 @@ import (
 	"fmt"
 	"strings"
 
-	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
-	"kvorum/metadatalog/image"
-	"kvorum/protocol/errcode"
 )
-
-// errTiered is the response to every request for a replica of a tiered topic while this broker has tiered storage disabled.
-var errTiered = errcode.New(errcode.KafkaStorageError, "the topic has remote.storage.enable=true, but tiered storage is disabled on this broker")
-
-// refuseTiered takes a replica of a tiered topic offline without changing its files. It assigns the replica to the lost directory, so that the
-// controllers remove it from the ISR and elect another leader immediately. The caller must hold openMu.
-func (p *Partition) refuseTiered(a assignment, im *image.Image) {
-	if p.refused() {
-		return
-	}
-	p.stop(errTiered)
-	p.wasRefused = true
-	p.owner.logger.Error("replica is offline; set kvorum.remote.storage.url and restart the broker", "partition", p.name, "error", errTiered)
-	if a.state.Directory(p.owner.self) != kafka.DirectoryLost && !im.MetadataVersion().Before(image.MV37IV2) {
-		p.owner.dirAssignments.assign(p, kafka.DirectoryLost)
-	}
-}
-
-// refused reports whether the replica is offline because its topic is tiered.
-func (p *Partition) refused() bool { return p.fault() == error(errTiered) }
-
-// endRefusal allows a replica that refuseTiered took offline to take a role again. The caller must hold openMu.
-func (p *Partition) endRefusal() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.gone == error(errTiered) {
-		p.gone = nil
-	}
-}
-
-// applyTiering takes an open replica offline if its topic has become tiered, and brings a replica back if its topic no
-// longer is.
-func (ps *Partitions) applyTiering(p *Partition, im *image.Image, set *settings) {
-	tiered := set.of(p.name.Topic).log.TieringUnavailable
-	if tiered == p.refused() {
-		return
-	}
-	p.openMu.Lock()
-	defer p.openMu.Unlock()
-	p.openAndApply(p.pendingIn(im, set))
-	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && !tiered && !im.MetadataVersion().Before(image.MV37IV2) {
-		ps.dirAssignments.assign(p, dir) // The image may not show the assignment to the lost directory yet.
-	}
-}
 
 // SupportProblems reports the replicas whose topic has configs that this broker cannot apply.
 func (ps *Partitions) SupportProblems() []problem.Problem {

@@ -20,7 +20,7 @@ func (w *world) wantRefused(name string) {
 	w.t.Helper()
 	p := w.ps.getOpen(tp(name, 0))
 	wantCode(w.t, w.produce(ProduceOptions{Acks: 1}, name, 1).Err, errcode.KafkaStorageError)
-	if _, fetches := p.nextFetch(); fetches || w.ps.fetchers.byPartition[p] != nil {
+	if _, fetches := p.NextFetch(); fetches || w.ps.fetchers.Follows(p) {
 		w.t.Error("the replica still follows its leader")
 	}
 	if dir := w.assignedDirectory(name); dir != kafka.DirectoryLost {
@@ -54,7 +54,7 @@ func TestAReplicaIsOfflineWhileItsTopicIsTiered(t *testing.T) {
 
 		w.publish(topicConfig("a", "remote.storage.enable", "false"))
 		p := w.ps.known(tp("a", 0))
-		_, follows := p.nextFetch()
+		_, follows := p.NextFetch()
 		if _, leads := p.LeaderEpoch(); leads != (leader == self) || follows == leads || w.assignedDirectory("a") != directory {
 			t.Errorf("leader %d: leads %t, follows %t, directory %s", leader, leads, follows, w.assignedDirectory("a"))
 		}

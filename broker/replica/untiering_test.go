@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/replica/follower"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -20,15 +21,15 @@ func newShortFollower(t *testing.T) (*tieredPair, *disk) {
 	w.follower.ps.TuneRemote(config.RemoteTuning{FollowerFromLastTiered: true})
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { w.follower.ps.fetchers.run(ctx) })
+	running.Go(func() { w.follower.ps.fetchers.Run(ctx) })
 	eventually(t, "the follower to catch up", func() bool { return w.replica(t).HighWatermark() == 100 })
 	stop()
 	running.Wait()
 	w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 	w.restart(t, false)
 	w.publish(topicConfig("orders", "remote.log.delete.on.disable", "true"), topicConfig("orders", "remote.storage.enable", "false"))
-	w.leader.led("orders").skipRemotePrefix()
-	w.leader.ps.untier(t.Context(), confirmed)
+	w.leader.led("orders").reconsiderTier()
+	w.leaderTiers.Untier(t.Context(), confirmed)
 	return w, d
 }
 
@@ -52,7 +53,9 @@ func TestCopyOfTheLeadersLogNeedsSpaceForAllOfIt(t *testing.T) {
 // peerWithoutDescribe is a leader that does not grant DESCRIBE on the cluster.
 type peerWithoutDescribe struct{ directPeer }
 
-func (r peerWithoutDescribe) Dial(context.Context, kafka.Endpoint) (Link, error) { return r, nil }
+func (r peerWithoutDescribe) Dial(context.Context, kafka.Endpoint) (follower.Link, error) {
+	return r, nil
+}
 
 func (r peerWithoutDescribe) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if _, ok := req.(*kmsg.DescribeLogDirsRequest); ok {
@@ -63,7 +66,7 @@ func (r peerWithoutDescribe) Do(ctx context.Context, req kmsg.Request) (kmsg.Res
 
 func TestLeadersLogIsCopiedIfItsSizeIsUnknown(t *testing.T) {
 	w, _ := newShortFollower(t)
-	w.follower.ps.peers = peerWithoutDescribe{directPeer{w.leader}}
+	w.follower.ps.client.Peers = peerWithoutDescribe{directPeer{w.leader}}
 	p := w.replica(t)
 	if w.maybeRepair(t); p.Log().LocalStart() != w.localStart {
 		t.Errorf("the follower's local log starts at %d, want %d: %+v", p.Log().LocalStart(), w.localStart, w.repairs.backoffs[p])

@@ -48,3 +48,16 @@ func ReadableTo(highWatermark, end kafka.Offset) kafka.Offset {
 	}
 	return highWatermark
 }
+
+// RemoteRead is a read of records that are only in remote storage.
+type RemoteRead struct {
+	// The read starts with the batch that contains Offset, and returns only batches that start below UpTo.
+	Offset, UpTo kafka.Offset
+	// MaxBytes limits the size of the result. If MinOne is true, the first batch is returned even if it is larger.
+	MaxBytes int
+	MinOne   bool
+	// Committed selects read_committed. Peek means that the caller discards the result and repeats the read.
+	Committed, Peek bool
+	// Wake is called when a read that had to wait for a download may make progress. It must not block.
+	Wake func()
+}

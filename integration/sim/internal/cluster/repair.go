@@ -6,6 +6,7 @@ import (
 	"kvorum/broker/deletion"
 	shell "kvorum/broker/replica"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/integration/sim/internal/powerloss"
@@ -98,7 +99,7 @@ func (p *Replica) fetchCopy() {
 	}
 	w, b, c := p.w, p.Broker, p.repair
 	c.follower.Elected(p.Epoch)
-	fetchReq, ok := c.follower.NextFetch(shell.PositionOf(c.log))
+	fetchReq, ok := c.follower.NextFetch(follower.PositionOf(c.log))
 	if !ok || c.fetching.Busy(w.Now) {
 		return
 	}
@@ -123,11 +124,11 @@ func (p *Replica) fetchCopy() {
 // applyToCopy applies a fetch response to the copy, and swaps the logs once the copy has all committed records.
 func (p *Replica) applyToCopy(fetchReq core.FetchRequest, a core.FetchResponse, records []byte) {
 	c := p.repair
-	d, ok := c.follower.HandleResponse(fetchReq, a, shell.PositionOf(c.log), shell.EpochEndsOf(c.log))
+	d, ok := c.follower.HandleResponse(fetchReq, a, follower.PositionOf(c.log), follower.EpochEndsOf(c.log))
 	if !ok {
 		return
 	}
-	if err := shell.ApplyChange(c.log, d, records, p.Broker.WallClock(), func() { c.log.SetHighWatermark(d.HighWatermark) }); err != nil {
+	if err := follower.ApplyChange(c.log, d, records, p.Broker.WallClock(), func() { c.log.SetHighWatermark(d.HighWatermark) }); err != nil {
 		p.w.Failf("LogMatching", "broker %d failed to apply a fetch to its copy of %s at offset %d: %v", p.Broker.ID, p.Name, fetchReq.Offset, err)
 	}
 	switch {

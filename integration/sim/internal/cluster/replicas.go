@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
-	shell "kvorum/broker/replica"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
@@ -363,7 +363,7 @@ func (p *Replica) fetch() {
 	if p.Broker.slowFetches > 0 && !p.w.Chance(100) {
 		return
 	}
-	fetchReq, ok := p.follower.NextFetch(shell.PositionOf(p.Log))
+	fetchReq, ok := p.follower.NextFetch(follower.PositionOf(p.Log))
 	if !ok {
 		return
 	}
@@ -473,7 +473,7 @@ func (p *Replica) applyFetch(fetchReq core.FetchRequest, a core.FetchResponse, r
 	if p.follower == nil {
 		return
 	}
-	d, ok := p.follower.HandleResponse(fetchReq, a, shell.PositionOf(p.Log), shell.EpochEndsOf(p.Log))
+	d, ok := p.follower.HandleResponse(fetchReq, a, follower.PositionOf(p.Log), follower.EpochEndsOf(p.Log))
 	if !ok {
 		return
 	}
@@ -490,7 +490,7 @@ func (p *Replica) applyFetch(fetchReq core.FetchRequest, a core.FetchResponse, r
 		p.w.Tracef("broker %d may have missed a purge of %s after offset %d", p.Broker.ID, p.Name, p.Log.LogEnd())
 	}
 	start := p.Log.LogStart()
-	err := shell.ApplyChange(p.Log, d, records, p.Broker.WallClock(), func() { p.Log.SetHighWatermark(max(p.Log.HighWatermark(), d.HighWatermark)) })
+	err := follower.ApplyChange(p.Log, d, records, p.Broker.WallClock(), func() { p.Log.SetHighWatermark(max(p.Log.HighWatermark(), d.HighWatermark)) })
 	if err != nil {
 		p.w.Failf("LogMatching", "broker %d failed to apply a fetch from leader %d for %s at offset %d: %v", p.Broker.ID, p.leaderID, p.Name, fetchReq.Offset, err)
 	}

@@ -12,7 +12,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
-	shell "kvorum/broker/replica"
+	"kvorum/broker/replica/follower"
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/history"
 	"kvorum/integration/sim/internal/network"
@@ -170,7 +170,7 @@ func (w *World) Describe() string {
 		fmt.Fprintf(&out, "\n%s: %+v, %d committed", name, *t.Partition(name.Partition), w.Committed(name).End)
 		for _, b := range w.Brokers {
 			if p := b.Replica(name); p != nil {
-				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.ID, shell.PositionOf(p.Log), p.Epoch, p.leaderID, p.Leader != nil)
+				fmt.Fprintf(&out, "\n    on broker %d: %+v in epoch %d, leader %d, is leader %t", b.ID, follower.PositionOf(p.Log), p.Epoch, p.leaderID, p.Leader != nil)
 			}
 		}
 	}

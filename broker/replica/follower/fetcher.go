@@ -1,4 +1,4 @@
-package replica
+package follower
 
 import (
 	"context"
@@ -13,16 +13,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/replica/core"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 )
 
 // fetcher replicates the partitions that one other broker leads (ReplicaFetcherThread in Apache Kafka). It has one loop, one connection and one fetch
 // session (KIP-227), so a request lists only the partitions whose position has changed. Each partition's core decides what to request and how to
 // interpret the response.
 type fetcher struct {
-	ps     *Partitions
+	set    *Fetchers
+	client *Client
 	source kafka.BrokerID
 	logger *slog.Logger
 
@@ -33,7 +36,7 @@ type fetcher struct {
 	connected atomic.Bool
 
 	mu     sync.Mutex
-	posted map[*Partition]fetchChange
+	posted map[Replica]fetchChange
 	// pending is nil unless a request is in flight.
 	pending recallFunc
 	// abort makes the loop abandon its connection, even while it is connecting. It is nil until the loop runs.
@@ -44,7 +47,8 @@ type fetcher struct {
 	incarnation kafka.UUID // of the source broker when link was opened
 	wasIdle     bool       // link has been unused, so a firewall may have dropped its state
 	bootstraps  sync.WaitGroup
-	session     session
+	session     fetch.Session[Request]
+	touched     []*fetchState // partitions whose position may differ from the one in the session
 	states      map[partitionKey]*fetchState
 	delayed     map[*fetchState]struct{} // partitions that are not fetched until their delay expires
 	failures    int                      // consecutive failures of the source broker
@@ -52,6 +56,8 @@ type fetcher struct {
 	parkFor     time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
 	activeUntil time.Time                // no fetch is parked before this time
 	sweepAt     time.Time                // next time at which all partitions are checked
+	// missedOffsets is true if a replica has ignored the log start offset and the high watermark in a response. Only a new session repeats them.
+	missedOffsets bool
 	// jitter shortens the backoff. It is between 0 and 1, and changes with each fetch, so the partitions that fail in one response are retried in one request.
 	jitter float64
 }
@@ -66,12 +72,10 @@ const (
 
 // fetchState is a fetcher's state for one partition.
 type fetchState struct {
-	partition *Partition
-	// sent is the position that the session holds. It is valid only if inSession is true.
-	sent      fetchPosition
-	inSession bool
-	// changed is true if the partition's position may differ from the one in the session.
-	changed      bool
+	key          partitionKey
+	partition    Replica
+	entry        fetch.Partition[Request]
+	touched      bool      // the partition is in fetcher.touched
 	delayedUntil time.Time // zero unless the partition is delayed
 	failures     int       // consecutive failures
 	// bootstrap is nil unless the partition waits for remote storage. copiesAll is true if an optional bootstrap has failed or found nothing to skip.
@@ -81,23 +85,28 @@ type fetchState struct {
 	pace *core.Pace
 }
 
-func (l *fetchState) key() partitionKey {
-	return partitionKey{l.partition.topicID, l.partition.name.Partition}
+// partitionKey identifies a partition in a response, which has no topic names.
+type partitionKey struct {
+	topic     kafka.TopicID
+	partition kafka.PartitionID
 }
+
+// sent returns the position of the latest fetch.
+func (l *fetchState) sent() Request { return l.entry.Position() }
 
 // sweepInterval is the interval at which the fetcher checks for partitions whose log start offset was moved by retention rather than by a fetch.
 const sweepInterval = time.Second
 
-func newFetcher(ps *Partitions, key fetcherKey) *fetcher {
+func newFetcher(set *Fetchers, key fetcherKey) *fetcher {
 	return &fetcher{
-		ps: ps, source: key.source, logger: ps.logger.With("source", key.source),
-		wake: make(chan struct{}, 1), posted: map[*Partition]fetchChange{}, session: newSession(), states: map[partitionKey]*fetchState{},
+		set: set, client: set.client, source: key.source, logger: set.client.Log.With("source", key.source),
+		wake: make(chan struct{}, 1), posted: map[Replica]fetchChange{}, states: map[partitionKey]*fetchState{},
 		delayed: map[*fetchState]struct{}{},
 	}
 }
 
 // post tells the loop to start or stop fetching a partition. It recalls a fetch that is waiting at the leader.
-func (f *fetcher) post(p *Partition, change fetchChange) {
+func (f *fetcher) post(p Replica, change fetchChange) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.posted[p] = change
@@ -160,40 +169,39 @@ func (f *fetcher) receive() {
 		f.mu.Unlock() // post keeps using the same map
 		return
 	}
-	f.posted = map[*Partition]fetchChange{}
+	f.posted = map[Replica]fetchChange{}
 	f.mu.Unlock()
 	for p, change := range posted {
-		fetch := change == startFetching
-		key := partitionKey{p.topicID, p.name.Partition}
+		key := partitionKey{p.TopicID(), p.Name().Partition}
 		l := f.states[key]
 		switch {
-		case fetch && l == nil:
-			f.states[key] = &fetchState{partition: p}
-			f.session.touch(f.states[key])
-		case fetch:
+		case change == startFetching && l == nil:
+			f.states[key] = &fetchState{key: key, partition: p, entry: fetch.Partition[Request]{Key: keyOf(p)}}
+			f.touch(f.states[key])
+		case change == startFetching:
 			l.partition = p
 			l.cancelBootstrap()
 			f.resume(l)
 			l.failures = 0
 		case l != nil && l.partition == p:
-			f.drop(key, l)
+			f.drop(l)
 		}
 	}
 }
 
 // drop stops fetching a partition.
-func (f *fetcher) drop(key partitionKey, l *fetchState) {
+func (f *fetcher) drop(l *fetchState) {
 	l.cancelBootstrap()
-	delete(f.states, key)
+	delete(f.states, l.key)
 	delete(f.delayed, l)
-	f.session.forget(key, l)
+	f.session.Forget(&l.entry)
 }
 
 // resume ends a partition's delay, so that the next fetch includes it.
 func (f *fetcher) resume(l *fetchState) {
 	l.delayedUntil = time.Time{}
 	delete(f.delayed, l)
-	f.session.touch(l)
+	f.touch(l)
 }
 
 // backOff counts a failure and excludes the partition from fetches for a backoff period.
@@ -203,14 +211,14 @@ func (f *fetcher) backOff(l *fetchState) {
 }
 
 func (f *fetcher) delayFor(l *fetchState, d time.Duration) {
-	l.delayedUntil = f.ps.clock.Now().Add(d)
+	l.delayedUntil = f.client.Clock.Now().Add(d)
 	f.delayed[l] = struct{}{}
-	f.session.forget(l.key(), l)
+	f.session.Forget(&l.entry)
 }
 
 // resumeDue resumes the partitions whose delay has expired, and periodically marks all partitions for a position check.
 func (f *fetcher) resumeDue() {
-	now := f.ps.clock.Now()
+	now := f.client.Clock.Now()
 	for l := range f.delayed {
 		switch {
 		case now.Before(l.delayedUntil):
@@ -226,14 +234,14 @@ func (f *fetcher) resumeDue() {
 	f.sweepAt = now.Add(sweepInterval)
 	for _, l := range f.states {
 		if l.delayedUntil.IsZero() {
-			f.session.touch(l)
+			f.touch(l)
 		}
 	}
 }
 
 // nextDelay returns the time until the first delayed partition is due, capped at limit.
 func (f *fetcher) nextDelay(limit time.Duration) time.Duration {
-	now := f.ps.clock.Now()
+	now := f.client.Clock.Now()
 	for l := range f.delayed {
 		limit = min(limit, l.delayedUntil.Sub(now))
 	}
@@ -242,16 +250,15 @@ func (f *fetcher) nextDelay(limit time.Duration) time.Duration {
 
 // backoff returns the delay after the given number of consecutive failures.
 func (f *fetcher) backoff(failures int) time.Duration {
-	maximum := max(f.ps.rules.Backoff, time.Millisecond)
-	d := min(maximum, max(maximum/50, time.Millisecond)<<min(failures-1, 20))
-	return d - time.Duration(f.jitter*float64(d/2))
+	maximum := max(f.client.Fetch.Backoff, time.Millisecond)
+	return backoff.Schedule{Initial: max(maximum/50, time.Millisecond), Max: maximum}.Jittered(failures, f.jitter)
 }
 
 // sleep waits until a change is posted or, unless d is negative, until d has elapsed.
 func (f *fetcher) sleep(ctx context.Context, d time.Duration) (elapsed bool) {
 	var after <-chan time.Time
 	if d >= 0 {
-		timer := f.ps.clock.NewTimer(d)
+		timer := f.client.Clock.NewTimer(d)
 		defer timer.Stop()
 		after = timer.C()
 	}
@@ -266,7 +273,7 @@ func (f *fetcher) sleep(ctx context.Context, d time.Duration) (elapsed bool) {
 
 // fetchOnce sends one fetch and processes the response. pause is how long the fetcher has nothing to do, or 0 to continue immediately.
 func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error) {
-	epoch := f.ps.brokerEpoch()
+	epoch := f.client.BrokerEpoch()
 	if epoch == kafka.NoBrokerEpoch {
 		// A fetch without a broker epoch could advance the high watermark on behalf of an ISR member whose earlier incarnation lost its records (KIP-903).
 		return f.backoff(1), nil
@@ -278,31 +285,32 @@ func (f *fetcher) fetchOnce(ctx context.Context) (pause time.Duration, err error
 	if req == nil {
 		return f.nextDelay(wait), nil
 	}
-	f.sentAt = f.ps.clock.Now()
+	f.sentAt = f.client.Clock.Now()
 	resp, err := f.send(ctx, req)
 	if err != nil {
 		return 0, err
 	}
-	if f.ps.faults != nil {
-		f.ps.faults.RecordResponse(f.source)
+	if f.client.Faults != nil {
+		f.client.Faults.RecordResponse(f.source)
 	}
 	response, ok := resp.(*kmsg.FetchResponse)
 	if !ok {
 		return 0, fmt.Errorf("unexpected %T in response to a Fetch request", resp)
 	}
 	f.parkFor = protocol.AllowedParking(response)
-	switch code := errcode.Code(response.ErrorCode); code {
-	case errcode.None:
-	case errcode.FetchSessionIDNotFound, errcode.InvalidFetchSessionEpoch, errcode.FetchSessionTopicIDError:
-		f.session.reset(f.states)
+	switch code := errcode.Code(response.ErrorCode); {
+	case f.session.Lost(code):
+		f.resetSession()
 		return 0, nil
-	default:
+	case code != errcode.None:
 		return 0, fmt.Errorf("fetch rejected: %w", code.Err())
 	}
 	// Process the partitions before updating the session, because a leader that cannot create a session still returns data.
 	if err := f.processResponse(ctx, response); err != nil {
 		return 0, err
 	}
-	f.session.advance(response.SessionID, f.states)
+	if !f.session.Advance(response.SessionID) || f.missedOffsets {
+		f.resetSession()
+	}
 	return 0, nil
 }

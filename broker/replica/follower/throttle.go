@@ -1,4 +1,4 @@
-package replica
+package follower
 
 import (
 	"math"
@@ -12,11 +12,11 @@ import (
 // throttleRate returns the follower throttle's rate in bytes per second, if it applies to a partition. An in-sync replica is never throttled
 // (ReplicaFetcherThread.shouldFollowerThrottle in Apache Kafka).
 func (f *fetcher) throttleRate(l *fetchState) (rate float64, throttled bool) {
-	if rate, throttled = f.ps.followerThrottle.rateOf(l.partition.name); !throttled {
+	if rate, throttled = f.client.Throttle.RateOf(l.partition.Name()); !throttled {
 		return 0, false
 	}
-	p := f.ps.image.Load().Partition(l.partition.topicID, l.partition.name.Partition)
-	return rate, p != nil && !slices.Contains(p.ISR, f.ps.self)
+	p := f.client.Image().Partition(l.partition.TopicID(), l.partition.Name().Partition)
+	return rate, p != nil && !slices.Contains(p.ISR, f.client.Self)
 }
 
 // allowance returns the number of bytes to request for a partition, or how long to delay the partition because the follower throttle is exceeded.
@@ -24,12 +24,12 @@ func (f *fetcher) allowance(l *fetchState) (bytes int32, wait time.Duration) {
 	rate, throttled := f.throttleRate(l)
 	if !throttled {
 		l.pace = nil
-		return f.ps.rules.MaxBytes, 0
+		return f.client.Fetch.MaxBytes, 0
 	}
 	if l.pace == nil {
 		l.pace = new(core.Pace)
 	}
-	return int32(l.pace.Request(rate, int(f.ps.rules.MaxBytes))), f.ps.followerThrottle.exceeded(l.partition.name)
+	return int32(l.pace.Request(rate, int(f.client.Fetch.MaxBytes))), f.client.Throttle.Exceeded(l.partition.Name())
 }
 
 // pace delays a throttled partition in proportion to the records that it has just received.
@@ -43,7 +43,7 @@ func (f *fetcher) pace(l *fetchState, records []byte, highWatermark kafka.Offset
 	}
 	r := core.PacedResponse{
 		Bytes: len(records), PartialBytes: len(records) - len(appendablePrefix(records, math.MaxInt32)),
-		CaughtUp: l.partition.Log().LogEnd() >= highWatermark, SentAt: f.sentAt, ReceivedAt: f.ps.clock.Now(),
+		CaughtUp: l.partition.Log().LogEnd() >= highWatermark, SentAt: f.sentAt, ReceivedAt: f.client.Clock.Now(),
 	}
 	if wait := l.pace.Record(rate, r); wait > 0 {
 		f.delayFor(l, wait)

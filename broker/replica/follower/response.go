@@ -1,4 +1,4 @@
-package replica
+package follower
 
 import (
 	"context"
@@ -32,7 +32,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		return fmt.Errorf("the leader supports Fetch only up to version %d, but version %d is required", response.Version, minFetchVersion)
 	}
 	var outside []outOfRange
-	var unflushed []*Partition
+	var unflushed []Replica
 	var reports []kmsg.Request
 	records := false
 	for i := range response.Topics {
@@ -42,11 +42,11 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			records = records || len(p.RecordBatches) > 0
 			l := f.states[partitionKey{t.TopicID, kafka.PartitionID(p.Partition)}]
 			switch {
-			case l == nil || !l.inSession: // not requested, or removed from the session since
+			case l == nil || !f.session.Contains(&l.entry): // not requested, or removed from the session since
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
-				outside = append(outside, outOfRange{l, NoteIn(&p.UnknownTags)})
+				outside = append(outside, outOfRange{l, core.NoteIn(&p.UnknownTags)})
 			default:
-				if f.processPartition(ctx, l, p); l.rejected(p.RecordBatches) && hasInvalidBatch(p.RecordBatches, l.sent.FetchRequest) {
+				if f.processPartition(ctx, l, p); l.rejected(p.RecordBatches) && hasInvalidBatch(p.RecordBatches, l.sent().FetchRequest) {
 					reports = append(reports, f.corruptionReport(l, len(p.RecordBatches)))
 				}
 				if l.partition.Log().FlushDue() {
@@ -59,7 +59,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		f.keepPolling()
 	}
 	if len(unflushed) > 0 {
-		flushAll(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
+		f.set.flush(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
 	}
 	for _, o := range outside { // handled last, because another request reuses the response buffer
 		if err := f.handleOutOfRange(ctx, o.state, o.note); err != nil {
@@ -76,7 +76,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 
 // rejected reports whether the replica has failed to append fetched records. It ignores a partial batch and a later leader epoch without an error.
 func (l *fetchState) rejected(records []byte) bool {
-	return len(records) > 0 && (l.failures > 0 || l.partition.Log().LogEnd() == l.sent.Offset)
+	return len(records) > 0 && (l.failures > 0 || l.partition.Log().LogEnd() == l.sent().Offset)
 }
 
 // hasInvalidBatch reports whether fetched records are corrupt, out of order or from a later leader epoch. Apache Kafka may end them with a partial batch,
@@ -98,19 +98,21 @@ func hasInvalidBatch(records []byte, sent core.FetchRequest) bool {
 // corruptionReport returns the request that makes the leader verify the records that it has sent without checking them.
 func (f *fetcher) corruptionReport(l *fetchState, bytes int) kmsg.Request {
 	if l.failures == 1 {
-		f.logger.Error("received corrupt records from the leader", "partition", l.partition.name, "offset", l.sent.Offset)
+		f.logger.Error("received corrupt records from the leader", "partition", l.partition.Name(), "offset", l.sent().Offset)
 	}
-	return repair.NewRangeRead(l.partition.topicID, l.partition.name, l.sent.Offset, bytes)
+	return repair.NewRangeRead(l.partition.TopicID(), l.partition.Name(), l.sent().Offset, bytes)
 }
 
 // processPartition passes one partition's response to its replica (AbstractFetcherThread.processFetchRequest in Apache Kafka). An error delays only
 // that partition.
 func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.FetchResponseTopicPartition) {
-	a := toCoreResponse(p)
+	a := ResponseOf(p)
 	code := errcode.Code(p.ErrorCode)
-	if reason := f.bootstrapReason(l, a, code == errcode.OffsetMovedToTieredStorage); reason != core.NoBootstrap {
-		f.startBootstrap(ctx, l, reason)
-		return
+	if tier := l.partition.BootstrapTier(); tier != nil {
+		if reason := f.bootstrapReason(l, a, code == errcode.OffsetMovedToTieredStorage); reason != core.NoBootstrap {
+			f.startBootstrap(ctx, l, tier, reason)
+			return
+		}
 	}
 	switch code {
 	case errcode.None:
@@ -119,26 +121,18 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 	default:
 		// The leader may not know of its election or of this replica yet, or it may have lost its leadership or dropped this replica. In the latter case, a
 		// later image tells this broker too.
-		f.logger.Debug("partition fetch failed", "partition", l.partition.name, "error", code.Err())
+		f.logger.Debug("partition fetch failed", "partition", l.partition.Name(), "error", code.Err())
 		f.backOff(l)
 		return
 	}
-	f.ps.followerThrottle.count(l.partition.name, len(p.RecordBatches))
-	if a.Records && (l.sent.stale || !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches))) {
+	f.client.Throttle.Count(l.partition.Name(), len(p.RecordBatches))
+	if a.Records && (l.sent().Stale || !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches))) {
 		f.applyWithoutRecords(l, a)
 		return
 	}
 	if f.applyToReplica(l, a, p.RecordBatches) {
-		f.ps.counters.replicationBytesIn.Add(int64(len(p.RecordBatches)))
+		f.set.bytesIn.Add(int64(len(p.RecordBatches)))
 		f.pace(l, p.RecordBatches, a.HighWatermark)
-	}
-}
-
-func toCoreResponse(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
-	return core.FetchResponse{
-		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
-		Diverging: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.DivergingEpoch.Epoch), Offset: kafka.Offset(p.DivergingEpoch.EndOffset)},
-		Note:      NoteIn(&p.UnknownTags),
 	}
 }
 
@@ -150,84 +144,35 @@ const diskFullBackoff = time.Second
 // records again. After the first such response it fetches again immediately, so that the leader learns not to wait for this replica.
 func (f *fetcher) applyWithoutRecords(l *fetchState, a core.FetchResponse) {
 	a.Records = false
-	if f.applyToReplica(l, a, nil) && l.sent.full {
+	if f.applyToReplica(l, a, nil) && l.sent().Full {
 		f.delayFor(l, diskFullBackoff)
 	}
 }
 
 // applyToReplica applies a response to the replica and reports whether that succeeded.
 func (f *fetcher) applyToReplica(l *fetchState, a core.FetchResponse, records []byte) bool {
-	applied, err := l.partition.applyResponse(l.sent.FetchRequest, a, records)
+	applied, err := l.partition.ApplyResponse(l.sent().FetchRequest, a, records)
 	if err != nil {
 		f.backOff(l)
 		return false
 	}
-	if a.Diverging.Epoch != kafka.NoEpoch || !applied && a.LogStart > l.sent.LogStart {
-		f.session.missedOffsets = true
+	if a.Diverging.Epoch != kafka.NoEpoch || !applied && a.LogStart > l.sent().LogStart {
+		f.missedOffsets = true
 	}
 	l.failures = 0
-	f.session.touch(l)
+	f.touch(l)
 	return true
 }
 
 // handleOutOfRange handles OFFSET_OUT_OF_RANGE for a replica whose log end offset is outside the leader's log.
 func (f *fetcher) handleOutOfRange(ctx context.Context, l *fetchState, note *deletion.Note) error {
-	a, err := f.leaderOffsets(ctx, l)
+	leader := Source{client: f.client, partition: l.partition, epoch: l.sent().LeaderEpoch, send: f.send}
+	a, err := leader.OutOfRange(ctx, note)
 	if err != nil {
 		return err
 	}
-	if a.Note = note; !a.OutOfRange || !f.applyToReplica(l, a, nil) {
+	if !a.OutOfRange || !f.applyToReplica(l, a, nil) {
 		f.backOff(l)
 	}
 	return nil
-}
-
-// leaderOffsets queries the leader's log start offset and log end offset. If the result does not have OutOfRange set, the leader did not report them.
-func (f *fetcher) leaderOffsets(ctx context.Context, l *fetchState) (core.FetchResponse, error) {
-	return f.ps.leaderOffsets(l.partition.name, l.sent.LeaderEpoch, func(req kmsg.Request) (kmsg.Response, error) { return f.send(ctx, req) })
-}
-
-// leaderOffsets queries, as a follower, a leader's log start offset and log end offset.
-func (ps *Partitions) leaderOffsets(tp kafka.TopicPartition, epoch kafka.LeaderEpoch, send sendFunc) (core.FetchResponse, error) {
-	a := core.FetchResponse{Diverging: noDivergence}
-	end, ok, err := ps.listOffset(tp, epoch, Latest, send)
-	if err != nil || !ok {
-		return a, err
-	}
-	// The local start of a tiered log is not its log start offset. Adopting it would make Apache Kafka delete the remote segments.
-	start, ok, err := ps.listOffset(tp, epoch, Earliest, send)
-	if err != nil || !ok {
-		return a, err
-	}
-	a.OutOfRange, a.LogStart, a.LogEnd = true, start.Offset, end.Offset
-	return a, nil
-}
-
-// sendFunc sends a request to a leader.
-type sendFunc func(kmsg.Request) (kmsg.Response, error)
-
-func (ps *Partitions) listOffset(
-	tp kafka.TopicPartition, epoch kafka.LeaderEpoch, timestamp int64, send sendFunc,
-) (kafka.EpochOffset, bool, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.ReplicaID = int32(ps.self)
-	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = tp.Topic
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Partition, p.CurrentLeaderEpoch, p.Timestamp = int32(tp.Partition), int32(epoch), timestamp
-	t.Partitions = append(t.Partitions, p)
-	req.Topics = append(req.Topics, t)
-	resp, err := send(req)
-	if err != nil {
-		return noDivergence, false, err
-	}
-	response, ok := resp.(*kmsg.ListOffsetsResponse)
-	if !ok || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return noDivergence, false, fmt.Errorf("the ListOffsets response does not contain exactly one partition")
-	}
-	found := &response.Topics[0].Partitions[0]
-	if found.ErrorCode != 0 || found.Offset < 0 {
-		return noDivergence, false, nil
-	}
-	return kafka.EpochOffset{Epoch: kafka.LeaderEpoch(found.LeaderEpoch), Offset: kafka.Offset(found.Offset)}, true, nil
 }

@@ -1,4 +1,4 @@
-package replica
+package follower
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/clock"
-	"kvorum/internal/kafka"
 	"kvorum/security/link"
 )
 
@@ -26,12 +25,8 @@ const (
 	keepAliveInterval = time.Minute
 )
 
-var (
-	// errNoEndpoint means that the image has no endpoint for the source broker.
-	errNoEndpoint = errors.New("broker address not found in the metadata")
-	// errRecallFailed means that the leader did not respond to a recalled request.
-	errRecallFailed = errors.New("the leader did not respond to a recalled request")
-)
+// errRecallFailed means that the leader did not respond to a recalled request.
+var errRecallFailed = errors.New("the leader did not respond to a recalled request")
 
 // recallFunc makes the leader respond to a request. The fetcher replaces the connection if the leader then sends nothing for the timeout.
 type recallFunc func(timeout time.Duration)
@@ -56,8 +51,8 @@ func (f *fetcher) checkConnection() {
 
 // send sends a request that post can recall.
 func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
-	fetch, isFetch := req.(*kmsg.FetchRequest)
-	attempt, abandon := clock.WithIdleTimeout(ctx, min(f.parkFor, maxParking)+f.ps.rules.Timeout)
+	fetchReq, isFetch := req.(*kmsg.FetchRequest)
+	attempt, abandon := clock.WithIdleTimeout(ctx, min(f.parkFor, MaxParking)+f.client.Fetch.Timeout)
 	defer abandon()
 	recalled, recall := context.WithCancel(context.Background())
 	defer recall()
@@ -67,7 +62,7 @@ func (f *fetcher) send(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 	})
 	defer f.setPending(nil)
 	if isFetch && f.parkFor > 0 {
-		unpark := f.offerParking(fetch)
+		unpark := f.offerParking(fetchReq)
 		defer unpark()
 		defer context.AfterFunc(recalled, unpark)()
 	}
@@ -101,12 +96,12 @@ func (f *fetcher) idle(ctx context.Context) {
 
 // connect opens the connection if there is none. It replaces a connection to an earlier incarnation of the leader, whose machine may have vanished.
 func (f *fetcher) connect(ctx context.Context) (err error) {
-	if b := f.ps.image.Load().Broker(f.source); b != nil && b.IncarnationID != f.incarnation {
+	if b := f.client.Image().Broker(f.source); b != nil && b.IncarnationID != f.incarnation {
 		f.disconnect()
 		f.incarnation = b.IncarnationID
 	}
 	if f.link == nil {
-		f.link, err = f.ps.dial(ctx, f.source)
+		f.link, err = f.client.Dial(ctx, f.source)
 		f.connected.Store(err == nil)
 	}
 	return err
@@ -124,16 +119,5 @@ func (f *fetcher) disconnect() {
 
 func (f *fetcher) endSession() {
 	f.parkFor = 0
-	f.session.reset(f.states)
-}
-
-// dial connects to a broker's inter-broker listener.
-func (ps *Partitions) dial(ctx context.Context, id kafka.BrokerID) (Link, error) {
-	to, ok := ps.image.Load().Broker(id).Endpoint(ps.peers.Endpoint())
-	if !ok {
-		return nil, errNoEndpoint
-	}
-	ctx, cancel := context.WithTimeout(ctx, ps.rules.Timeout)
-	defer cancel()
-	return ps.peers.Dial(ctx, to)
+	f.resetSession()
 }

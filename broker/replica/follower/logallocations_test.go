@@ -1,10 +1,14 @@
-package replica
+package follower
 
-import "testing"
+import (
+	"testing"
+
+	"kvorum/protocol/batch"
+)
 
 // A follower calls appendablePrefix for each partition of each response.
 func TestAppendablePrefixOfCompleteBatchesDoesNotAllocate(t *testing.T) {
-	data := batchAt(0, 1, 3)
+	data := batch.AppendData(nil, 0, 1, 1000, [][]byte{{1}, {2}, {3}})
 	if n := testing.AllocsPerRun(100, func() {
 		if got := appendablePrefix(data, 1); len(got) != len(data) {
 			t.Fatalf("got %d of %d bytes", len(got), len(data))
