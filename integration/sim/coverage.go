@@ -69,6 +69,24 @@ var DeletionEvents = []string{
 	"records expired under a broker's own defaults", "retention suspended", "retention resumed", "reassigned log kept as a stray", "stray removed",
 }
 
+// TieringEvents lists the events that a set of runs of a tiered partition must cover.
+var TieringEvents = []string{
+	"broker killed", "broker lost power", "segment torn", "replica replaced", "crash during a copy", "crash during an expiration", "bucket outage",
+	"metadata partition offline", "catalog delayed", "controllers lost", "clean election", "unclean election", "truncation below the local start",
+	"records deleted", "copying disabled", "tiering disabled", "segments discarded", "local segments deleted", "log start raised", "upload failed",
+	"copy finished after its writer timed out", "record dropped by the catalog", "abandoned copy deleted",
+	"deposed leader uploaded", "deposed leader expired segments", "required bootstrap", "optional bootstrap",
+	"object lost", "local segment retained", "defective copy deleted", "retention held", "clock changed", "prefix copied", "leader waits for a longer replica",
+	"log start damaged", "prefix restored", "catalog checkpoint outdated", "leader epochs downloaded",
+}
+
+// MirroringEvents lists the events that a set of runs of a mirrored partition must cover.
+var MirroringEvents = []string{
+	"batches mirrored", "source unreachable", "source compacted", "source records deleted", "unclean election", "gap accepted", "divergence truncated",
+	"election while mirroring", "election while sealing", "election while promoted", "replica restarted", "replica replaced", "destination compacted",
+	"transaction aborted by a failover", "record produced after the promotion", "replica lost power", "segment torn",
+}
+
 // duringMove returns the event for a fault that starts while the balancer is moving a replica.
 func duringMove(kind fault.Kind) string { return "during a move: " + kind.String() }
 

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"testing"
 
 	"kvorum/integration/sim/internal/fault"
@@ -20,14 +19,20 @@ func TestSameSeedSameRun(t *testing.T) {
 		if seed%4 == 1 {
 			plan = fault.NewDeletionPlan(seed)
 		}
-		a, b := Run(seed, plan), Run(seed, plan)
-		for i := range min(len(a.Trace), len(b.Trace)) {
-			if a.Trace[i] != b.Trace[i] {
-				t.Fatalf("seed %d: trace line %d differs between runs:\n%s\nversus\n%s\nafter\n%s", seed, i, a.Trace[i], b.Trace[i], slices.Clone(a.Trace[max(0, i-3):i]))
-			}
+		for _, plan := range []fault.Plan{plan, fault.NewTieringPlan(seed), fault.NewMirroringPlan(seed)} {
+			checkSameRun(t, Run(seed, plan), Run(seed, plan))
 		}
-		if a.Steps != b.Steps || a.Acknowledged != b.Acknowledged || a.Violated != b.Violated {
-			t.Fatalf("seed %d: first run had %d steps and %d acknowledgements, second run had %d and %d", seed, a.Steps, a.Acknowledged, b.Steps, b.Acknowledged)
+	}
+}
+
+func checkSameRun(t *testing.T, a, b Result) {
+	t.Helper()
+	for i := range min(len(a.Trace), len(b.Trace)) {
+		if a.Trace[i] != b.Trace[i] {
+			t.Fatalf("seed %d: trace line %d differs between runs:\n%s\nversus\n%s\nafter\n%s", a.Seed, i, a.Trace[i], b.Trace[i], a.Trace[max(0, i-3):i])
 		}
+	}
+	if a.Steps != b.Steps || a.Acknowledged != b.Acknowledged || a.Violated != b.Violated || len(a.Trace) != len(b.Trace) {
+		t.Fatalf("seed %d: first run had %d steps and %d acknowledgements, second run had %d and %d", a.Seed, a.Steps, a.Acknowledged, b.Steps, b.Acknowledged)
 	}
 }

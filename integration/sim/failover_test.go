@@ -5,6 +5,7 @@ import (
 
 	"kvorum/integration/sim/internal/cluster"
 	"kvorum/integration/sim/internal/fault"
+	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
 )
 
@@ -22,7 +23,7 @@ func TestLastingFaultsSettle(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.CutBrokerLink, fault.CutOffFromBrokers, fault.StallDisk, fault.FillDisk, fault.AccuseFalsely} {
 		t.Run(kind.String(), func(t *testing.T) {
 			for victim := range cluster.BrokerCount {
-				s := newSimulation(uint64(victim), fault.Plan{Deaths: true, FastFailover: true})
+				s := newSimulation(sched.New(uint64(victim)), fault.Plan{Deaths: true, FastFailover: true})
 				s.begin()
 				end := s.Inject(fault.Fault{Kind: kind, A: victim})
 				s.runFor(3000)
@@ -51,7 +52,7 @@ func TestLastingFaultsSettle(t *testing.T) {
 func TestWrongSuspicionThenDiskLoss(t *testing.T) {
 	t.Parallel()
 	for seed := range 3 * cluster.BrokerCount {
-		s := newSimulation(uint64(seed), fault.WithFullStops(uint64(seed), fault.Plan{FastFailover: true}))
+		s := newSimulation(sched.New(uint64(seed)), fault.WithFullStops(uint64(seed), fault.Plan{FastFailover: true}))
 		s.begin()
 		first := s.Inject(fault.Fault{Kind: fault.AccuseFalsely, A: seed / cluster.BrokerCount})
 		s.runFor(8000)

@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
@@ -138,6 +139,22 @@ var deletionBugs = map[planted.Bug]struct {
 	planted.RemoveStrayWithPrefix:     {"OnlyCoveredRecordsAreRemoved", []fault.Kind{fault.ShortenDefaults, fault.MoveReplica, fault.MoveReplica}},
 }
 
+// tieringFocus holds the settings and the faults for each bug in tiered storage that needs a particular combination of them.
+var tieringFocus = map[planted.Bug]struct {
+	settings fault.Tiering
+	kinds    []fault.Kind
+}{
+	planted.DeleteUnreplacedCopy:       {fault.Tiering{LateRecords: true, StallEvery: 40}, []fault.Kind{fault.MoveLeader}},
+	planted.DeleteRunningUpload:        {fault.Tiering{StallEvery: 40}, []fault.Kind{fault.MoveLeader, fault.DeleteRecords}},
+	planted.DeleteEarlierEpochs:        {fault.Tiering{Unclean: true}, []fault.Kind{fault.LoseDisk, fault.KillBroker}},
+	planted.BootstrapFromOtherHistory:  {fault.Tiering{Unclean: true}, []fault.Kind{fault.StrandLeader, fault.LoseDisk}},
+	planted.DeleteBelowUnprovenStart:   {kinds: []fault.Kind{fault.DamageStart}},
+	planted.SkipOtherReplicasPrefix:    {kinds: []fault.Kind{fault.ToggleTiering, fault.MoveLeader}},
+	planted.DiscardBeforeFollowersCopy: {kinds: []fault.Kind{fault.ToggleTiering, fault.MoveLeader}},
+	planted.ExpireOnIncompleteCatalog:  {kinds: []fault.Kind{fault.KillBroker, fault.DelayCatalog, fault.MoveLeader}},
+	planted.TrustDefectiveCopy:         {kinds: []fault.Kind{fault.LoseObject}},
+}
+
 // proofs lists the bugs that appear only if fencing on proof of death is enabled.
 var proofs = []planted.Bug{planted.ProofFromSilence, planted.OneRefusal, planted.ForgetDeferredElections, planted.AllowMassFencing,
 	planted.PrematureUncleanElection, planted.ReplaceWithOtherDirectories, planted.ReplaceBeforeDisconnect}
@@ -173,56 +190,70 @@ func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Range(t, 1000)
 	for bug := planted.None + 1; bug < planted.Bugs; bug++ {
-		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.TieredBugs, planted.WALBugs, planted.MirrorBugs), bug) {
+		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.WALBugs), bug) {
 			continue // the simulator does not exercise these; the models in other packages detect them
 		}
 		t.Run(bug.String(), func(t *testing.T) {
 			planted.Set(bug)
-			plan := fault.NewPlan
-			if some := failoverFocus[bug]; some != nil {
-				plan = func(seed uint64) fault.Plan {
-					p := fault.NewPlanOf(seed, fault.ElectPreferred)
-					p.AddFastFailover(seed, some...)
-					return p
+			invariant := cmp.Or(balancerBugs[bug].invariant, deletionBugs[bug].invariant)
+			plan := func(seed uint64) fault.Plan { return exposingPlan(bug, seed) }
+			r := runSeeds(first+rare[bug], n, plan, func(r Result) bool { return r.Violated != "" && (invariant == "" || r.Violated == invariant) })
+			if r == nil {
+				t.Fatalf("not detected in %d seeds", n)
+			}
+			t.Logf("found by seed %d as %s: %.200s", r.Seed, r.Violated, r.Problem)
+			if p := plan(r.Seed); !runsCluster(p) { // A second run of each cluster would take too long.
+				planted.Set(planted.None)
+				if r := Run(r.Seed, p); r.Violated != "" {
+					t.Errorf("the seed also fails without the bug: %s: %s", r.Violated, r.Problem)
 				}
 			}
-			if some := focus[bug]; some != nil {
-				plan = func(seed uint64) fault.Plan {
-					p := fault.NewPlanOf(seed, some...)
-					if slices.Contains(some, fault.FullStop) {
-						return fault.WithFullStops(seed, p)
-					}
-					p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
-					p.Flush = slices.Contains(some, fault.LoseAllPower)
-					p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.PrematureUncleanElection
-					p.Groups = slices.Contains(groupBugs, bug)
-					p.Subscribers = bug == planted.AssignUnrevoked || bug == planted.AssignUnrevokedTasks
-					if bug == planted.RegistrationFirst {
-						p.BatchRecords = 2
-					}
-					p.Transactions = slices.Contains(transactionBugs, bug)
-					p.Shares = slices.Contains(shareBugs, bug)
-					p.Quorums = slices.Contains(planted.ReconfigBugs, bug)
-					return p
-				}
-			}
-			detects := func(r Result) bool { return r.Violated != "" }
-			if search, ok := balancerBugs[bug]; ok {
-				plan, detects = search.plan, func(r Result) bool { return r.Violated == search.invariant }
-			}
-			if search, ok := deletionBugs[bug]; ok {
-				detects = func(r Result) bool { return r.Violated == search.invariant }
-				plan = func(seed uint64) fault.Plan {
-					p := fault.NewPlanOf(seed, fault.ElectPreferred)
-					p.AddDeletion(seed, search.kinds...)
-					return p
-				}
-			}
-			if r := runSeeds(first+rare[bug], n, plan, detects); r != nil {
-				t.Logf("found by seed %d as %s: %.200s", r.Seed, r.Violated, r.Problem)
-				return
-			}
-			t.Errorf("not detected in %d seeds", n)
 		})
 	}
+}
+
+// exposingPlan returns a plan that is likely to expose a bug.
+func exposingPlan(bug planted.Bug, seed uint64) fault.Plan {
+	switch {
+	case tieringFocus[bug].kinds != nil:
+		return tieringFocus[bug].settings.Plan(seed, tieringFocus[bug].kinds...)
+	case slices.Contains(planted.TieredBugs, bug):
+		return fault.NewTieringPlan(seed)
+	case slices.Contains(planted.MirrorBugs, bug):
+		return fault.NewMirroringPlan(seed)
+	case balancerBugs[bug].plan != nil:
+		return balancerBugs[bug].plan(seed)
+	case deletionBugs[bug].kinds != nil:
+		p := fault.NewPlanOf(seed, fault.ElectPreferred)
+		p.AddDeletion(seed, deletionBugs[bug].kinds...)
+		return p
+	case focus[bug] != nil:
+		return focusedPlan(bug, seed)
+	case failoverFocus[bug] != nil:
+		p := fault.NewPlanOf(seed, fault.ElectPreferred)
+		p.AddFastFailover(seed, failoverFocus[bug]...)
+		return p
+	}
+	return fault.NewPlan(seed)
+}
+
+// focusedPlan returns a plan with the faults that focus lists for a bug, and with the settings and workloads that the bug needs.
+func focusedPlan(bug planted.Bug, seed uint64) fault.Plan {
+	some := focus[bug]
+	p := fault.NewPlanOf(seed, some...)
+	if slices.Contains(some, fault.FullStop) {
+		return fault.WithFullStops(seed, p)
+	}
+	p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
+	p.Flush = slices.Contains(some, fault.LoseAllPower)
+	p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.PrematureUncleanElection
+	p.Groups = slices.Contains(groupBugs, bug)
+	p.Subscribers = bug == planted.AssignUnrevoked || bug == planted.AssignUnrevokedTasks
+	if bug == planted.RegistrationFirst {
+		p.BatchRecords = 2
+	}
+	p.Transactions = slices.Contains(transactionBugs, bug)
+	p.Shares = slices.Contains(shareBugs, bug)
+	p.Quorums = slices.Contains(planted.ReconfigBugs, bug)
+	return p
 }

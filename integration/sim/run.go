@@ -2,11 +2,12 @@ package sim
 
 import (
 	"fmt"
-	"runtime/debug"
 	"strings"
 
 	"kvorum/integration/sim/internal/fault"
+	"kvorum/integration/sim/internal/mirrored"
 	"kvorum/integration/sim/internal/sched"
+	"kvorum/integration/sim/internal/tiered"
 )
 
 // Result is the outcome of a run.
@@ -24,18 +25,22 @@ type Result struct {
 
 // Run runs a plan with a seed.
 func Run(seed uint64, plan fault.Plan) (r Result) {
-	s := newSimulation(seed, plan)
+	s, faults := sched.New(seed), fault.Queue(plan.Faults)
 	defer func() {
-		r = Result{Seed: seed, Steps: s.Step, Faults: s.nextFault, Acknowledged: s.Count("acknowledged"), Coverage: s.Counts(), Trace: s.Trace()}
-		switch p := recover().(type) {
-		case nil:
-		case sched.Violation:
-			r.Violated, r.Problem = p.Invariant, p.Problem
-		default:
-			r.Violated, r.Problem = "Panic", fmt.Sprintf("%v\n%s", p, debug.Stack())
+		r = Result{Seed: seed, Steps: s.Step, Faults: len(plan.Faults) - len(faults), Acknowledged: s.Count("acknowledged"), Coverage: s.Counts(), Trace: s.Trace()}
+		if p := recover(); p != nil {
+			v := sched.ViolationOf(p)
+			r.Violated, r.Problem = v.Invariant, v.Problem
 		}
 	}()
-	s.run()
+	switch {
+	case plan.Tiering.Enabled:
+		tiered.Run(s, plan, &faults)
+	case plan.Mirroring.Enabled:
+		mirrored.Run(s, plan, &faults)
+	default:
+		newSimulation(s, plan).run(&faults)
+	}
 	return r
 }
 
@@ -45,7 +50,7 @@ func Shrink(seed uint64, plan fault.Plan, broken string) fault.Plan {
 	breaks := func(p fault.Plan) bool { return Run(seed, p).Violated == broken }
 	for i, f := range plan.Faults {
 		cut := plan
-		cut.Steps, cut.Limit, cut.Faults = f.At, f.At, plan.Faults[:i]
+		cut.Steps, cut.Limit, cut.Faults = min(plan.Steps, f.At), f.At, plan.Faults[:i]
 		if breaks(cut) {
 			plan = cut
 			break

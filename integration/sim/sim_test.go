@@ -12,7 +12,7 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// The project requires every run to reach these minimums.
+// The project requires every run of a cluster to reach these minimums.
 const (
 	minSteps        = 10_000
 	minFaults       = 5
@@ -36,14 +36,24 @@ func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 2, fault.NewBalancerPlan, B
 // TestDeletionSeeds runs KVORUM_SEEDS seeds (2 by default) in which retention, compaction and DeleteRecords remove records.
 func TestDeletionSeeds(t *testing.T) { checkSeeds(t, 2, fault.NewDeletionPlan, DeletionEvents, 60) }
 
+// TestTieredSeeds runs KVORUM_SEEDS seeds (10 by default) of a tiered partition.
+func TestTieredSeeds(t *testing.T) { checkSeeds(t, 10, fault.NewTieringPlan, TieringEvents, 300) }
+
+// TestMirroredSeeds runs KVORUM_SEEDS seeds (10 by default) of a mirrored partition.
+func TestMirroredSeeds(t *testing.T) { checkSeeds(t, 10, fault.NewMirroringPlan, MirroringEvents, 100) }
+
+// runsCluster reports whether a plan runs a whole cluster, and not a single partition.
+func runsCluster(p fault.Plan) bool { return !p.Tiering.Enabled && !p.Mirroring.Enabled }
+
 // checkSeeds runs the plans of a range of seeds. A range of at least coveringSeeds must cover all events.
 func checkSeeds(t *testing.T, defaultSeeds uint64, newPlan func(seed uint64) fault.Plan, events []string, coveringSeeds uint64) {
 	first, n := testseeds.Range(t, defaultSeeds)
 	total, steps, faults, acknowledged := Coverage{}, 0, 0, 0
+	hasMinimums := runsCluster(newPlan(first))
 	failed := runSeeds(first, n, newPlan, func(r Result) bool {
 		total.Add(r.Coverage)
 		steps, faults, acknowledged = steps+r.Steps, faults+r.Faults, acknowledged+r.Acknowledged
-		if r.Violated == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
+		if hasMinimums && r.Violated == "" && (r.Steps < minSteps || r.Faults < minFaults || r.Acknowledged < minAcknowledged) {
 			t.Errorf("seed %d is below the minimums: %d steps, %d faults, %d acknowledgements", r.Seed, r.Steps, r.Faults, r.Acknowledged)
 		}
 		return r.Violated != ""

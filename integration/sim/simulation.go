@@ -4,6 +4,7 @@ import (
 	"kvorum/integration/sim/internal/cluster"
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/history"
+	"kvorum/integration/sim/internal/sched"
 	"kvorum/integration/sim/internal/workload/groups"
 	"kvorum/integration/sim/internal/workload/keyed"
 	"kvorum/integration/sim/internal/workload/records"
@@ -21,12 +22,11 @@ type simulation struct {
 	groups       *groups.Workload
 	transactions *transactions.Workload
 	shares       *shares.Workload
-	nextFault    int // index in Plan.Faults
 }
 
-func newSimulation(seed uint64, plan fault.Plan) *simulation {
+func newSimulation(scheduler *sched.Scheduler, plan fault.Plan) *simulation {
 	s := &simulation{}
-	s.World = cluster.New(seed, plan, s)
+	s.World = cluster.New(scheduler, plan, s)
 	s.records = records.New(s.World)
 	s.keyed = keyed.New(s.World)
 	s.groups = groups.New(s.World)
@@ -58,11 +58,11 @@ func (s *simulation) State() (text string) {
 const targetAcks = 1000
 
 // run executes the plan and then heals the cluster.
-func (s *simulation) run() {
+func (s *simulation) run(faults *fault.Queue) {
 	s.begin()
 	for s.Step < s.Plan.Limit && (s.Step < s.Plan.Steps || s.Count("acknowledged") < targetAcks) {
 		s.Step++
-		s.faults()
+		s.inject(faults)
 		s.randomStep()
 	}
 	s.heal()
@@ -83,14 +83,12 @@ func (s *simulation) begin() {
 	s.Step = 0
 }
 
-// faults starts and ends the faults that are due.
-func (s *simulation) faults() {
+// inject starts and ends the faults that are due.
+func (s *simulation) inject(faults *fault.Queue) {
 	s.RunDue()
 	s.AdvanceScenarios()
 	s.groups.AdvanceStaleCoordinator()
-	for s.nextFault < len(s.Plan.Faults) && s.Plan.Faults[s.nextFault].At <= s.Step {
-		f := s.Plan.Faults[s.nextFault]
-		s.nextFault++
+	for f := range faults.Due(s.Step) {
 		if s.SuspendsFaults() {
 			continue
 		}

@@ -381,7 +381,7 @@ var RecoveryBugs = []Bug{ContinueAtTheEnd, ReuseEpochs, KeepLostInISR, TrustTheI
 // ShareBugs lists the bugs in share partitions, which have their own simulation (broker/share/core).
 var ShareBugs = []Bug{DeliverTwice, AnyMemberAcknowledges, IgnoreDeliveryLimit, IgnoreFailedWrites}
 
-// TieredBugs lists the bugs in tiered storage, which has its own simulation (integration/sim/tiered).
+// TieredBugs lists the bugs in tiered storage, which the simulator runs in integration/sim/internal/tiered.
 var TieredBugs = []Bug{
 	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed,
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
@@ -392,7 +392,7 @@ var TieredBugs = []Bug{
 // WALBugs lists the bugs in group commit, which the simulation of a whole cluster does not run.
 var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALCommitBeforeFlush}
 
-// MirrorBugs lists the bugs in mirroring, which has its own simulation (integration/sim/mirrored).
+// MirrorBugs lists the bugs in mirroring, which the simulator runs in integration/sim/internal/mirrored.
 var MirrorBugs = []Bug{
 	IgnoreProducerBarrier, CompactProducerBarrier, IgnoreProducerReset, RepeatProducerReset,
 	KeepSourceEpochs, LeaveTransactionsOpen, TrustSourceHistory, SkipSourceGap, TruncateMirrorAgain,

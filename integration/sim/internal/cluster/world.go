@@ -74,10 +74,10 @@ type World struct {
 	deletions *deletions // nil unless the plan removes records
 }
 
-// New returns the world for a seed and a plan, with formatted disks and no running nodes.
-func New(seed uint64, plan fault.Plan, workloads Workloads) *World {
+// New returns the world for a plan, with formatted disks and no running nodes.
+func New(s *sched.Scheduler, plan fault.Plan, workloads Workloads) *World {
 	w := &World{
-		Scheduler: sched.New(seed), Plan: plan, workloads: workloads, group: rafttest.NewGroup(kafka.LeaderEpoch(seed%3), 100, 101, 102),
+		Scheduler: s, Plan: plan, workloads: workloads, group: rafttest.NewGroup(kafka.LeaderEpoch(s.Seed%3), 100, 101, 102),
 		requests: map[uint64]*controllerRequest{}, oracle: newOracle(), lagShrinks: map[partitionVersion]bool{},
 	}
 	w.Net, w.peerRand = network.New(w.Scheduler, w.process), w.Stream(4)

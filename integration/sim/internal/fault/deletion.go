@@ -21,13 +21,8 @@ var deletionKinds = []Kind{ChangeRetention, ChangeRetention, ChangePolicy, Chang
 // NewDeletionPlan generates a plan that changes retention and cleanup policies during a random subset of the basic faults.
 func NewDeletionPlan(seed uint64) Plan {
 	rnd := rand.New(rand.NewPCG(seed, 15))
-	some := []Kind{ElectPreferred}
-	for _, k := range []Kind{KillBroker, LosePower, PauseBroker, StopBroker, KillController, PauseController, KillControllers, KillEverything, CutOneWay,
-		Isolate, ElectController, SlowDown, SlowFollower} {
-		if rnd.IntN(2) == 0 {
-			some = append(some, k)
-		}
-	}
+	some := append([]Kind{ElectPreferred}, randomHalf(rnd, []Kind{KillBroker, LosePower, PauseBroker, StopBroker, KillController, PauseController,
+		KillControllers, KillEverything, CutOneWay, Isolate, ElectController, SlowDown, SlowFollower})...)
 	if seed%4 == 1 {
 		some = append(some, MoveReplica, MoveReplica)
 	}

@@ -1,9 +1,10 @@
 // Package fault derives the plan of a simulation from a seed: the cluster's settings, the workloads and the schedule of faults. A plan is plain data,
-// so package sim can shrink it. Package cluster injects the faults.
+// so package sim can shrink it. Packages cluster, tiered and mirrored inject the faults.
 package fault
 
 import (
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 )
@@ -44,7 +45,25 @@ type Plan struct {
 	Balancer Balancer
 	// Deletion replaces the basic workload with keyed records, which retention, compaction and DeleteRecords remove.
 	Deletion Deletion
-	Faults   []Fault
+	// Tiering and Mirroring each replace the cluster with one partition whose controller is a model. Such a run uses only Steps and Faults of the other fields.
+	Tiering   Tiering
+	Mirroring Mirroring
+	Faults    []Fault
+}
+
+// Queue holds the faults of a run that have not started, in the order of their steps.
+type Queue []Fault
+
+// Due removes and yields the faults that start at or before a step.
+func (q *Queue) Due(step int) iter.Seq[Fault] {
+	return func(yield func(Fault) bool) {
+		for len(*q) > 0 && (*q)[0].At <= step {
+			f := (*q)[0]
+			if *q = (*q)[1:]; !yield(f) {
+				return
+			}
+		}
+	}
 }
 
 // Fault is injected at one step and ends a number of steps later.
@@ -95,7 +114,7 @@ const (
 	FillDisk
 	SlowFollower
 	AccuseFalsely
-	LoseDisk // requires Plan.FullStops
+	LoseDisk // requires Plan.FullStops in a cluster
 
 	// These kinds require Plan.Balancer.
 	JoinBroker
@@ -114,7 +133,7 @@ const (
 	FailOverDuringMove
 	KillDuringMove
 
-	// These kinds require Plan.Deletion.
+	// These kinds require Plan.Deletion. Plan.Tiering also has some of them.
 	ChangeRetention
 	ChangePolicy
 	DeleteRecords
@@ -125,6 +144,18 @@ const (
 	StayAway
 	ShortenDefaults
 	HoldRetention
+
+	// These kinds require Plan.Tiering or Plan.Mirroring.
+	MoveLeader
+	StrandLeader
+	DelayCatalog
+	StopCatalog
+	StopBucket
+	LoseObject
+	ToggleTiering
+	SkipHour
+	CompactReplica
+	StopSource
 )
 
 // kinds lists the faults that plans are drawn from. A kind that is listed twice occurs twice as often.
@@ -145,7 +176,9 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move",
 	"change retention", "change the cleanup policy", "delete records", "raise retention behind a broker's back",
 	"raise retention behind the back of a broker with a nearly full disk", "set a clock wrong", "damage a log start offset", "keep a broker away for long",
-	"shorten one broker's default retention", "suspend retention and apply an old config"}
+	"shorten one broker's default retention", "suspend retention and apply an old config",
+	"elect an in-sync replica", "let the leader commit alone and then remove it", "delay a broker's catalog", "take __remote_log_metadata offline",
+	"take the bucket offline", "lose an object", "disable or enable tiered storage", "let an hour pass", "compact a replica", "take the source offline"}
 
 // String describes the fault kind.
 func (k Kind) String() string { return faultNames[k] }
@@ -179,12 +212,7 @@ func (p *Plan) AddFastFailover(seed uint64, kinds ...Kind) {
 
 func basePlan(seed uint64) Plan {
 	rnd := rand.New(rand.NewPCG(seed, 2))
-	var some []Kind
-	for _, k := range kinds {
-		if rnd.IntN(2) == 0 {
-			some = append(some, k)
-		}
-	}
+	some := randomHalf(rnd, kinds)
 	if len(some) < 3 {
 		some = kinds
 	}
@@ -257,4 +285,26 @@ func draw(rnd *rand.Rand, some []Kind) Plan {
 		})
 	}
 	return p
+}
+
+// randomHalf selects each kind with a probability of one half.
+func randomHalf(rnd *rand.Rand, kinds []Kind) (some []Kind) {
+	for _, k := range kinds {
+		if rnd.IntN(2) == 0 {
+			some = append(some, k)
+		}
+	}
+	return some
+}
+
+// scatter starts a fault in each of the steps with a probability of 1/every. Each fault lasts up to a randomly selected one of the limits.
+func scatter(rnd *rand.Rand, some []Kind, steps, every int, limits ...int) (faults []Fault) {
+	for at := range steps {
+		if rnd.IntN(every) == 0 {
+			faults = append(faults, Fault{
+				At: at, Lasts: 1 + rnd.IntN(limits[rnd.IntN(len(limits))]), Kind: some[rnd.IntN(len(some))], A: rnd.IntN(1 << 16), B: rnd.IntN(1 << 16),
+			})
+		}
+	}
+	return faults
 }

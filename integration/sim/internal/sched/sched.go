@@ -5,6 +5,7 @@ package sched
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 )
 
 // epochMs is the default start time of a run, in Unix milliseconds.
@@ -87,6 +88,14 @@ type Violation struct {
 }
 
 func (v Violation) Error() string { return v.Invariant + ": " + v.Problem }
+
+// ViolationOf converts a recovered panic.
+func ViolationOf(p any) Violation {
+	if v, ok := p.(Violation); ok {
+		return v
+	}
+	return Violation{Invariant: "Panic", Problem: fmt.Sprintf("%v\n%s", p, debug.Stack())}
+}
 
 // Failf ends the run by panicking with a Violation.
 func (s *Scheduler) Failf(invariant, format string, args ...any) {

@@ -42,7 +42,7 @@ func (k *bucket) request(ctx context.Context, apply func()) error {
 	if k.outage.active() {
 		return errInjected
 	}
-	failed := ctx.Err() != nil || k.w.plan.flakyBucket && !k.w.Healing && k.w.Chance(15)
+	failed := ctx.Err() != nil || k.w.plan.FlakyBucket && !k.w.Healing && k.w.Chance(15)
 	if !failed || k.w.Chance(2) {
 		apply()
 	}

@@ -3,44 +3,72 @@ package tiered
 import (
 	"kvorum/broker/storage"
 	"kvorum/config"
-	"kvorum/integration/sim/internal/sched"
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/internal/kafka"
 )
 
-// plan holds the settings of a seed. Each seed uses a random subset of the faults, so that one fault cannot always mask a bug that another exposes.
-type plan struct {
-	faults []func(*world)
-	// unclean permits elections of replicas that are not in sync, and fromLastTiered is follower.fetch.last.tiered.offset.enable.
-	unclean, fromLastTiered bool
-	// lateRecords delays some records of __remote_log_metadata beyond their writer's timeout.
-	lateRecords bool
-	// One in stallEvery pauses of a task is long, unless stallEvery is 0.
-	stallEvery int
-	// flakyBucket fails some requests, before or after they take effect.
-	flakyBucket bool
-}
-
-func newPlan(s *sched.Scheduler) plan {
-	p := plan{unclean: s.Chance(2), fromLastTiered: s.Chance(2), lateRecords: s.Chance(2), stallEvery: 20 * s.Rand.IntN(3), flakyBucket: s.Chance(3)}
-	p.faults = append(p.faults, (*world).moveLeader)
-	for _, f := range []func(*world){
-		(*world).kill, (*world).losePower, (*world).replaceReplica, (*world).isolate, (*world).strandLeader, (*world).delayCatalog, (*world).stopBucket,
-		(*world).stopMetadataLog, (*world).stopControllers, (*world).deleteRecords, (*world).reconfigure, (*world).toggleTiering, (*world).skipHour,
-		(*world).loseObject, (*world).toggleHold, (*world).skewClock, (*world).damageStart,
-	} {
-		if s.Chance(2) {
-			p.faults = append(p.faults, f)
+// inject starts a fault.
+func (w *world) inject(f fault.Fault) {
+	b := w.victim(f)
+	w.Tracef("fault: %s, with broker %d", f.Kind, b.id)
+	switch f.Kind {
+	case fault.KillBroker:
+		b.crash("broker killed", f.Lasts)
+	case fault.LosePower:
+		if w.controller.unregister(b) {
+			b.crash("broker lost power", f.Lasts)
+			b.disk.losePower(w)
+		}
+	case fault.LoseDisk:
+		if w.controller.unregister(b) {
+			b.crash("replica replaced", f.Lasts)
+			b.disk = newDisk()
+		}
+	case fault.DamageStart:
+		w.damageStart(b, f.Lasts)
+	case fault.Isolate:
+		w.interrupt(&b.noController, "broker cut off from the controllers", f.Lasts)
+	case fault.StrandLeader:
+		w.strandLeader(f)
+	case fault.DelayCatalog:
+		w.interrupt(&b.noCatalog, "catalog delayed", f.Lasts)
+	case fault.StopCatalog:
+		w.interrupt(&w.metadata.outage, "metadata partition offline", f.Lasts)
+	case fault.StopBucket:
+		w.interrupt(&w.bucket.outage, "bucket outage", f.Lasts)
+	case fault.KillControllers:
+		w.interrupt(&w.controller.outage, "controllers lost", f.Lasts)
+	case fault.LoseObject:
+		w.loseObject()
+	case fault.SkewClock: // The clock is set ahead or corrected.
+		w.Event("clock changed")
+		b.skewMs = pick[int64](w, 0, 1000, 7_200_000)
+	case fault.SkipHour:
+		w.skipHour()
+	case fault.DeleteRecords:
+		w.deleteRecords(b)
+	default:
+		if !w.controller.outage.active() {
+			w.administer(f)
 		}
 	}
-	if p.unclean {
-		p.faults = append(p.faults, (*world).strandLeader)
-	}
-	return p
 }
 
-func (w *world) injectFault() {
-	if w.Chance(20) {
-		pick(w, w.plan.faults...)(w)
+// administer sends an operator's request to the active controller.
+func (w *world) administer(f fault.Fault) {
+	switch c := &w.controller; f.Kind {
+	case fault.MoveLeader:
+		if b := w.brokers[f.A%brokerCount]; c.current().isr[b.id] && c.alive(b) {
+			c.elect(b.id, c.current().isr)
+		}
+	case fault.ChangeRetention:
+		w.reconfigure()
+	case fault.ToggleTiering:
+		w.toggleTiering()
+	case fault.HoldRetention:
+		w.toggleHold()
+	default:
+		panic("a tiered partition has no fault to " + f.Kind.String())
 	}
 }
 
@@ -51,53 +79,24 @@ type outage int
 
 func (o outage) active() bool { return o > 0 }
 
-// interrupt begins an outage of random length.
-func (w *world) interrupt(o *outage, event string) {
-	steps := 1 + w.Rand.IntN(pick(w, 20, 80, 160))
+// interrupt begins an outage.
+func (w *world) interrupt(o *outage, event string, steps int) {
 	w.Event(event)
 	w.Tracef("%s for %d steps", event, steps)
 	*o++
 	w.After(steps, func() { *o-- })
 }
 
-// victim returns a random broker, with a bias toward the leader.
-func (w *world) victim() *broker {
-	b := pick(w, w.brokers[:]...)
-	if leader := w.controller.image.leader; leader != kafka.NoLeader && w.Chance(3) {
-		b = w.brokers[leader]
+// victim returns the broker that a fault affects, with a bias toward the leader.
+func (w *world) victim(f fault.Fault) *broker {
+	if w.controller.image.leader != kafka.NoLeader && f.B%3 == 0 {
+		return w.leader()
 	}
-	w.Tracef("the next fault affects broker %d", b.id)
-	return b
-}
-
-func (w *world) moveLeader() {
-	if c, b := &w.controller, pick(w, w.brokers[:]...); !c.outage.active() && c.current().isr[b.id] && c.alive(b) {
-		c.elect(b.id, c.current().isr)
-	}
-}
-
-func (w *world) kill() { w.victim().crash("broker killed") }
-
-func (w *world) losePower() {
-	if b := w.victim(); w.controller.unregister(b) {
-		b.crash("broker lost power")
-		b.disk.losePower(w)
-	}
-}
-
-func (w *world) replaceReplica() {
-	if b := w.victim(); w.controller.unregister(b) {
-		b.crash("replica replaced")
-		b.disk = newDisk()
-	}
-}
-
-func (w *world) isolate() {
-	w.interrupt(&w.victim().noController, "broker cut off from the controllers")
+	return w.brokers[f.A%brokerCount]
 }
 
 // strandLeader lets the leader commit and copy records alone, and then removes it. An unclean election then starts a second history.
-func (w *world) strandLeader() {
+func (w *world) strandLeader(f fault.Fault) {
 	leader := w.controller.image.leader
 	if leader == kafka.NoLeader {
 		return
@@ -105,39 +104,26 @@ func (w *world) strandLeader() {
 	b := w.brokers[leader]
 	w.Tracef("broker %d is cut off from its peers", b.id)
 	b.noPeers++
-	w.After(20+w.Rand.IntN(60), func() {
+	w.After(20+f.A%60, func() {
 		w.Tracef("broker %d is stranded", b.id)
 		switch b.noPeers--; {
 		case w.Healing:
-		case w.Chance(2):
-			b.crash("broker killed")
+		case f.B%2 == 0:
+			b.crash("broker killed", f.Lasts)
 		default:
-			w.interrupt(&b.noPeers, "broker cut off from its peers")
-			w.interrupt(&b.noController, "broker cut off from the controllers")
+			w.interrupt(&b.noPeers, "broker cut off from its peers", f.Lasts)
+			w.interrupt(&b.noController, "broker cut off from the controllers", 1+w.Rand.IntN(2*f.Lasts))
 		}
 	})
 }
 
-func (w *world) delayCatalog()    { w.interrupt(&w.victim().noCatalog, "catalog delayed") }
-func (w *world) stopBucket()      { w.interrupt(&w.bucket.outage, "bucket outage") }
-func (w *world) stopMetadataLog() { w.interrupt(&w.metadata.outage, "metadata partition offline") }
-func (w *world) stopControllers() { w.interrupt(&w.controller.outage, "controllers lost") }
-
-// skewClock sets the wall clock of one broker ahead, or corrects it.
-func (w *world) skewClock() {
-	w.Event("clock changed")
-	w.victim().skewMs = pick[int64](w, 0, 1000, 7_200_000)
-}
-
 // toggleHold suspends or resumes retention, as after a quorum recovery.
 func (w *world) toggleHold() {
-	if c := &w.controller; !c.outage.active() {
-		next := c.image.config
-		if next.Held = !next.Held; next.Held {
-			w.Event("retention held")
-		}
-		c.configure(next)
+	next := w.controller.image.config
+	if next.Held = !next.Held; next.Held {
+		w.Event("retention held")
 	}
+	w.controller.configure(next)
 }
 
 // skipHour lets a long time pass, also during uploads.
@@ -153,8 +139,7 @@ func (w *world) skipHour() {
 }
 
 // deleteRecords sends DeleteRecords to a broker that acts as the leader, even if it has been deposed.
-func (w *world) deleteRecords() {
-	b := w.victim()
+func (w *world) deleteRecords(b *broker) {
 	if !b.leads() {
 		return
 	}
@@ -167,7 +152,7 @@ func (w *world) deleteRecords() {
 }
 
 func (w *world) reconfigure() {
-	if c := &w.controller; !c.outage.active() && c.image.config.Tiered {
+	if c := &w.controller; c.image.config.Tiered {
 		next := w.randomConfig()
 		if w.Count("tiering disabled") > 0 {
 			next = withTiering(next, true)
@@ -182,7 +167,7 @@ func (w *world) reconfigure() {
 
 // toggleTiering disables tiered storage with remote.log.delete.on.disable, or enables it again.
 func (w *world) toggleTiering() {
-	if c := &w.controller; !c.outage.active() && (!c.image.config.Tiered || w.Chance(2)) {
+	if c := &w.controller; !c.image.config.Tiered || w.Chance(2) {
 		next := withTiering(c.image.config, !c.image.config.Tiered)
 		if !next.Tiered {
 			w.Event("tiering disabled")

@@ -49,7 +49,7 @@ func (b *broker) findRemoteStart(t *task, requested replica.FetchRequest) (stora
 		return storage.RemoteStart{}, false
 	}
 	tiers := replica.LeaderTiers{LogStart: first.Offset, LocalStart: local.Offset, LastTiered: last.Offset}
-	for _, offset := range tiers.Candidates(requested.Offset, b.w.plan.fromLastTiered) {
+	for _, offset := range tiers.Candidates(requested.Offset, b.w.plan.FromLastTiered) {
 		record := last
 		if offset != last.Offset {
 			var previous kafka.EpochOffset

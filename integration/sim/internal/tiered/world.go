@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 
 	"kvorum/broker/remote/core"
+	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
 )
@@ -12,14 +13,12 @@ const (
 	brokerCount = 3
 	// stepMs is the simulated time of one step, in which each broker has a chance to perform each of its activities.
 	stepMs = 10
-	// faultySteps is the number of steps before the faults stop.
-	faultySteps = 500
 )
 
 // world is one run.
 type world struct {
 	*sched.Scheduler
-	plan       plan
+	plan       fault.Tiering
 	brokers    [brokerCount]*broker
 	controller controller
 	metadata   metadataLog
@@ -30,11 +29,9 @@ type world struct {
 	segmentIDs *rand.ChaCha8
 }
 
-// Run runs one seed.
-func Run(seed uint64) sched.Result { return run(seed, newPlan) }
-
-func run(seed uint64, planOf func(*sched.Scheduler) plan) sched.Result {
-	w := &world{Scheduler: sched.New(seed)}
+// Run runs a plan with Tiering. A violated invariant ends it with a panic, as in the rest of the simulator.
+func Run(s *sched.Scheduler, plan fault.Plan, faults *fault.Queue) {
+	w := &world{Scheduler: s, plan: plan.Tiering}
 	defer func() {
 		for _, b := range w.brokers {
 			if b != nil {
@@ -42,15 +39,14 @@ func run(seed uint64, planOf func(*sched.Scheduler) plan) sched.Result {
 			}
 		}
 	}()
-	return w.Outcome(func() {
-		w.plan = planOf(w.Scheduler)
-		w.begin()
-		for w.Step < faultySteps {
-			w.injectFault()
-			w.step()
+	w.begin()
+	for w.Step < plan.Steps {
+		for f := range faults.Due(w.Step) {
+			w.inject(f)
 		}
-		w.heal()
-	})
+		w.step()
+	}
+	w.heal()
 }
 
 func (w *world) begin() {

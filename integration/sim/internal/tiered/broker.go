@@ -100,7 +100,7 @@ func (b *broker) start() {
 }
 
 // crash ends the process between two steps. Its records that are on their way to __remote_log_metadata may still be committed.
-func (b *broker) crash(event string) {
+func (b *broker) crash(event string, downSteps int) {
 	b.w.Tracef("broker %d stops", b.id)
 	if b.tasks[copyTask] != nil {
 		b.w.Event("crash during a copy")
@@ -114,7 +114,7 @@ func (b *broker) crash(event string) {
 	}
 	b.revertCatalog()
 	b.log, b.follower, b.confirmedMs = nil, nil, 0
-	b.w.interrupt(&b.down, event)
+	b.w.interrupt(&b.down, event, downSteps)
 }
 
 func (b *broker) step() {

@@ -84,7 +84,7 @@ func (b *broker) stopTasks() {
 
 // pause separates two steps of a task.
 func (t *task) pause() {
-	if w := t.w; w.plan.stallEvery > 0 && !w.Healing && w.Chance(w.plan.stallEvery) {
+	if w := t.w; w.plan.StallEvery > 0 && !w.Healing && w.Chance(w.plan.StallEvery) {
 		t.resumeAt = w.Step + w.Rand.IntN(120)
 	}
 	t.suspend()

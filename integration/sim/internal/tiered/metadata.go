@@ -29,7 +29,7 @@ type write struct {
 // send starts a write. A late write may also be lost, or be overtaken by its own retry.
 func (m *metadataLog) send(records []core.Record) *write {
 	w, sent := m.w, &write{records: records}
-	if w.plan.lateRecords && !w.Healing && w.Chance(6) {
+	if w.plan.LateRecords && !w.Healing && w.Chance(6) {
 		late := sent
 		switch w.Rand.IntN(6) {
 		case 0:

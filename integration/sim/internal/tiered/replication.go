@@ -101,7 +101,7 @@ func (b *broker) fetch() {
 	w, at := b.w, b.position()
 	request, _ := b.follower.NextFetch(at)
 	response, records, moved := leader.serve(b.id, request)
-	optional := response.Records && !b.copiesAll && w.plan.fromLastTiered && replica.MaySkipTiered(response, at)
+	optional := response.Records && !b.copiesAll && w.plan.FromLastTiered && replica.MaySkipTiered(response, at)
 	if b.image.config.Tiered && (moved || optional) {
 		b.startTask(bootstrapTask, func(t *task) { b.bootstrap(t, request, moved) })
 		return

@@ -63,7 +63,7 @@ func (c *controller) step() {
 	case len(clean) > 0:
 		w.Event("clean election")
 		c.elect(pick(w, clean...), isr)
-	case len(unclean) > 0 && w.plan.unclean:
+	case len(unclean) > 0 && w.plan.Unclean:
 		leader := pick(w, unclean...)
 		isr[leader] = true
 		w.Event("unclean election")
@@ -90,7 +90,7 @@ func (c *controller) configure(config storage.LogConfig) {
 // unregister removes a broker that is about to lose data from the ISR. It returns false if that would require an election that the plan forbids.
 func (c *controller) unregister(b *broker) bool {
 	isr := c.current().isr
-	if isr[b.id] = false; isr == [brokerCount]bool{} && !c.w.plan.unclean {
+	if isr[b.id] = false; isr == [brokerCount]bool{} && !c.w.plan.Unclean {
 		return false
 	}
 	leader := c.image.leader

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/config"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -15,9 +16,10 @@ const logDir = "/mirrored-0"
 
 var defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
 
-func (w *world) newDisk() vfs.FS {
-	fs := vfs.NewMem()
+func (w *world) newDisk() *vfs.MemFS {
+	fs := vfs.NewCrashableMem()
 	w.must(fs.MkdirAll(logDir, 0o755))
+	powerloss.Sync(fs, "/")
 	return fs
 }
 

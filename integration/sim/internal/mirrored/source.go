@@ -27,7 +27,7 @@ type source struct {
 
 func newSource(w *world) *source {
 	s := &source{w: w, log: w.openLog(w.newDisk(), 0), epoch: 1000}
-	if w.plan.deletes && w.Chance(2) { // The mirror starts in the middle of the log.
+	if w.plan.Deletes && w.Chance(2) { // The mirror starts in the middle of the log.
 		for range 10 {
 			s.produce()
 		}
@@ -48,11 +48,11 @@ func (s *source) step() {
 		}
 	case w.Chance(20):
 		s.elect()
-	case w.Chance(12) && w.plan.compacts:
+	case w.Chance(12) && w.plan.Compacts:
 		w.Event("source compacted")
 		s.commitAll()
 		w.compact(s.log)
-	case w.Chance(15) && w.plan.deletes:
+	case w.Chance(15) && w.plan.Deletes:
 		s.deleteRecords()
 	}
 }
@@ -91,7 +91,7 @@ func (s *source) append(records []byte) {
 func (s *source) elect() {
 	w := s.w
 	s.epoch++
-	if lowest := max(s.log.LogStart()+3, s.log.ActiveBase()+3); w.plan.unclean && w.Chance(2) && lowest < s.log.LogEnd() {
+	if lowest := max(s.log.LogStart()+3, s.log.ActiveBase()+3); w.plan.Unclean && w.Chance(2) && lowest < s.log.LogEnd() {
 		w.Event("unclean election")
 		w.must(s.log.TruncateTo(max(lowest, s.log.LogEnd()-1-kafka.Offset(w.Rand.IntN(30)))))
 		s.lostRecords = true
@@ -111,7 +111,7 @@ func (s *source) deleteRecords() {
 func (s *source) fetch(request core.Request) (core.Response, bool) {
 	w := s.w
 	r := core.Response{LogStart: s.log.LogStart(), HighWatermark: s.log.HighWatermark(), DivergingEnd: kafka.NoOffset}
-	if !w.plan.noEpochs && request.Offset >= r.LogStart {
+	if !w.plan.NoEpochs && request.Offset >= r.LogStart {
 		at, known := diverging(s.log, request.Offset, request.LastEpoch)
 		if r.DivergingEnd = at.Offset; !known || at.Epoch != kafka.NoEpoch {
 			return r, known

@@ -63,7 +63,7 @@ func (b *broker) restorePrefix() {
 	}
 	if !b.leads() {
 		if b.source() != nil && c.unregister(b) {
-			b.crash("prefix restored")
+			b.crash("prefix restored", 1+w.Rand.IntN(80))
 			b.disk = newDisk()
 		}
 		return
@@ -79,9 +79,8 @@ func (b *broker) restorePrefix() {
 // damageStart restarts a broker without its deletion state, as after an earlier release, and raises the offset in the name of its start file. The
 // guarantee covers one damaged node. Such a node also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. Nor does it
 // upload the records below that offset. The fault avoids both cases.
-func (w *world) damageStart() {
-	b := w.victim()
-	if !b.up() || w.plan.unclean || w.Count("log start damaged") > 0 {
+func (w *world) damageStart(b *broker, downSteps int) {
+	if !b.up() || w.plan.Unclean || w.Count("log start damaged") > 0 {
 		return
 	}
 	from, limit := b.log.LogStart(), min(b.log.HighWatermark(), b.log.RecoveryPoint(), w.metadata.catalog.CopiedEnd(b.log.Layout()))
@@ -96,7 +95,7 @@ func (w *world) damageStart() {
 	for _, name := range names {
 		if strings.Contains(name, ".logstart") && limit > from {
 			to := from + 1 + kafka.Offset(w.Rand.Int64N(int64(limit-from)))
-			b.crash("log start damaged")
+			b.crash("log start damaged", downSteps)
 			w.must(b.disk.fs.Rename(logDir+"/"+name, fmt.Sprintf("%s/%020d%s", logDir, to, name[20:])))
 			b.removeDeletionState()
 			b.start()

@@ -18,7 +18,7 @@ import (
 type replica struct {
 	w      *world
 	id     int
-	disk   vfs.FS
+	disk   *vfs.MemFS
 	log    *storage.Log
 	inSync bool
 
@@ -146,7 +146,7 @@ func (r *replica) append(records []byte) {
 // seal seals the log. The in-sync followers have fetched up to offset fetched in this leader epoch.
 func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 	w := r.w
-	records, err := core.Seal(l, w.epoch, sealingMs, w.plan.barrier)
+	records, err := core.Seal(l, w.epoch, sealingMs, w.plan.Barrier)
 	w.must(err)
 	if r.append(records); fetched < r.log.LogEnd() {
 		return
@@ -154,7 +154,7 @@ func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 	stop, err := core.StopPointOf(l, sealingMs)
 	w.must(err)
 	w.checkStop(r, stop)
-	if w.phase = mirror.Promoted; !w.plan.barrier && r.log.LogEnd() > 0 {
+	if w.phase = mirror.Promoted; !w.plan.Barrier && r.log.LogEnd() > 0 {
 		w.reset = kafka.ProducerReset{Offset: r.log.LogEnd(), LeaderEpoch: w.epoch + 1}
 		w.elect(r)
 	}

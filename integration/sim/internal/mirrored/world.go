@@ -1,14 +1,15 @@
 package mirrored
 
 import (
+	"kvorum/integration/sim/internal/fault"
+	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 )
 
 const (
-	// mirrorSteps is the number of steps with faults while the partition is mirrored, and promotedSteps the number after its promotion.
-	mirrorSteps   = 300
+	// promotedSteps is the number of steps with faults after the promotion.
 	promotedSteps = 120
 	// settleSteps is how many steps the cluster may take to reach a state.
 	settleSteps = 2000
@@ -16,25 +17,11 @@ const (
 	sealingMs = 1 << 40
 )
 
-// plan holds the choices that apply to a whole seed.
-type plan struct {
-	// unclean lets the source lose records. Otherwise the destination compacts its logs while it mirrors. With both, the first record of a diverged range
-	// could be gone on each side, which is a limit of the design.
-	unclean bool
-	// compacts and deletes enable compaction and retention at the source.
-	compacts, deletes bool
-	// noEpochs makes the source ignore the last fetched epoch, as an old broker does.
-	noEpochs bool
-	// failover seals the partition without waiting for the source.
-	failover bool
-	// barrier seals the partition as in a cluster with nodes of release 0.9.0.
-	barrier bool
-}
-
 // world is one run.
 type world struct {
 	*sched.Scheduler
-	plan     plan
+	plan     fault.Mirroring
+	faults   *fault.Queue
 	source   *source
 	replicas [3]*replica
 	// The remaining fields are the destination's metadata.
@@ -47,25 +34,20 @@ type world struct {
 	sequences [producerCount]int32
 }
 
-// Run runs one seed.
-func Run(seed uint64) sched.Result {
-	w := &world{Scheduler: sched.New(seed), phase: mirror.Mirroring, epoch: kafka.NoEpoch}
-	return w.Outcome(w.run)
-}
-
-func (w *world) run() {
-	w.plan = plan{unclean: w.Chance(2), compacts: w.Chance(2), deletes: w.Chance(2), noEpochs: w.Chance(3), failover: w.Chance(2), barrier: w.Chance(3)}
+// Run runs a plan with Mirroring. A violated invariant ends it with a panic, as in the rest of the simulator.
+func Run(s *sched.Scheduler, plan fault.Plan, faults *fault.Queue) {
+	w := &world{Scheduler: s, plan: plan.Mirroring, faults: faults, phase: mirror.Mirroring, epoch: kafka.NoEpoch}
 	w.source = newSource(w)
 	for id := range w.replicas {
 		w.replicas[id] = newReplica(w, id)
 		w.replicas[id].inSync = true
 	}
 	w.elect(w.replicas[0])
-	for range mirrorSteps {
+	for range plan.Steps {
 		w.source.step()
 		w.step()
 	}
-	if !w.plan.failover {
+	if !w.plan.Failover {
 		w.source.commitAll()
 		w.settle("CatchesUp", func() bool {
 			return w.leader.mirror.Following() && w.leader.log.HighWatermark() == w.source.log.LogEnd() && w.leader.verifiedIn == w.source.epoch
@@ -85,7 +67,9 @@ func (w *world) step() {
 	w.Step++
 	w.Now += 10
 	if !w.Healing {
-		w.injectFault()
+		for f := range w.faults.Due(w.Step) {
+			w.inject(f)
+		}
 	}
 	w.operate()
 	for _, r := range w.replicas {
@@ -116,27 +100,33 @@ func (w *world) elect(leader *replica) {
 	}
 }
 
-func (w *world) injectFault() {
-	r := w.replicas[w.Rand.IntN(len(w.replicas))]
+// inject starts a fault, unless the state of the partition rules it out.
+func (w *world) inject(f fault.Fault) {
+	r := w.replicas[f.A%len(w.replicas)]
 	switch {
-	case w.Chance(25) && r.inSync:
+	case f.Kind == fault.MoveLeader && r.inSync:
 		w.Event("election while " + string(w.phase))
 		w.elect(r)
-	case w.Chance(40):
+	case f.Kind == fault.KillBroker:
 		w.Event("replica restarted")
 		if r.open(); r == w.leader {
 			w.elect(r)
 		}
-	case w.Chance(40) && r != w.leader:
+	case f.Kind == fault.LosePower && r != w.leader:
+		w.Event("replica lost power")
+		r.disk, r.inSync = powerloss.Apply(w.Scheduler, r.disk), false
+		r.open()
+		r.assumeRole()
+	case f.Kind == fault.LoseDisk && r != w.leader:
 		w.Event("replica replaced")
 		*r = *newReplica(w, r.id)
 		r.assumeRole()
-	case w.Chance(20) && (!w.plan.unclean || w.phase == mirror.Promoted):
+	case f.Kind == fault.CompactReplica && (!w.plan.Unclean || w.phase == mirror.Promoted):
 		w.Event("destination compacted")
 		w.compact(r.log)
-	case w.Chance(60) && w.phase == mirror.Mirroring:
+	case f.Kind == fault.StopSource && w.phase == mirror.Mirroring:
 		w.Event("source unreachable")
-		w.source.downUntil = w.Step + w.Rand.IntN(40)
+		w.source.downUntil = w.Step + f.Lasts
 	}
 }
 

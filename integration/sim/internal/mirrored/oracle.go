@@ -45,7 +45,7 @@ func (w *world) checkCopy(r *replica) {
 	}
 	got, want := w.records(r.log, from, end), w.records(w.source.log, from, end)
 	for offset := from; offset < end; offset++ {
-		mayBeCompacted := !w.plan.unclean && got[offset] == ""
+		mayBeCompacted := !w.plan.Unclean && got[offset] == ""
 		if want[offset] != "" && got[offset] != want[offset] && !mayBeCompacted {
 			w.Failf("SameRecords", "offset %d is %q, but %q at the source", offset, got[offset], want[offset])
 		}
@@ -69,13 +69,13 @@ func (w *world) checkStop(r *replica, stop mirror.StopPoint) {
 		w.Event("transaction aborted by a failover")
 	}
 	added := kafka.Offset(stop.AbortedCount)
-	if w.plan.barrier {
+	if w.plan.Barrier {
 		added++
 	}
 	if end := r.log.LogEnd(); end > 0 && stop.EndOffset+added != end {
 		w.Failf("StopPoint", "the log ends at %d, but the stop point is %+v", end, stop)
 	}
-	if !w.plan.failover && stop.EndOffset != w.source.log.LogEnd() {
+	if !w.plan.Failover && stop.EndOffset != w.source.log.LogEnd() {
 		w.Failf("StopPoint", "the source ends at %d, but the stop point is %+v", w.source.log.LogEnd(), stop)
 	}
 }
