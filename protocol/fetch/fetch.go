@@ -30,8 +30,9 @@ func Add(req *kmsg.FetchRequest, key Key) *kmsg.FetchRequestTopicPartition {
 }
 
 func addPartition(t *kmsg.FetchRequestTopic, id kafka.PartitionID) *kmsg.FetchRequestTopicPartition {
-	t.Partitions = append(t.Partitions, kmsg.NewFetchRequestTopicPartition())
+	t.Partitions = append(t.Partitions, kmsg.FetchRequestTopicPartition{})
 	p := &t.Partitions[len(t.Partitions)-1]
+	p.Default()
 	p.Partition = int32(id)
 	return p
 }

@@ -138,10 +138,16 @@ func (s *Session[P]) Request() *kmsg.FetchRequest {
 	}
 	clear(s.byID)
 	clear(s.byName)
+	var t *kmsg.FetchRequestTopic
 	for _, p := range s.changed {
-		if s.Contains(p) {
-			p.position.Encode(addPartition(s.topic(&p.Key), p.Key.Partition))
+		if !s.Contains(p) {
+			continue
 		}
+		// Most changes follow a response, which groups its partitions by topic, so the previous entry usually saves the lookup.
+		if t == nil || t.TopicID != p.Key.TopicID || t.Topic != p.Key.Topic {
+			t = s.topic(&p.Key)
+		}
+		p.position.Encode(addPartition(t, p.Key.Partition))
 	}
 	if s.epoch == 0 {
 		clear(s.forgotten) // A full request removes every partition that it does not list.
