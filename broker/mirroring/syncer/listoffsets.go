@@ -26,7 +26,7 @@ var (
 	lastStable    = position{timestamp: listoffsets.Latest, committed: true}
 )
 
-// byLeader holds partitions by the address of their leader. The partitions of a topic are adjacent.
+// byLeader holds partitions by the address of their leader.
 type byLeader map[kafka.Endpoint][]kafka.TopicPartition
 
 func sourceLeaders(topics []core.SourceTopic) byLeader {
