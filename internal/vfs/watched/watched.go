@@ -1,0 +1,133 @@
+// Package watched wraps a file system so that its calls feed the stall detection of a disk (package diskspace).
+//
+// A call is evidence of a stall only if a working disk completes it well within the stall timeout. That divides the calls into three groups:
+//
+//   - Writes, and the calls that create or rename a file, normally touch only the page cache and the journal. Each one is tracked.
+//   - An fsync takes as long as the unflushed data requires, which for an entire segment can exceed the timeout on a working disk. It therefore counts
+//     only during a Wait, when a client depends on it. A Wait may need many fsyncs, so each one that returns gives it the full timeout again.
+//   - Reads, truncations and removals are not tracked on their own. Their duration grows with the competing reads or with the size of the file.
+package watched
+
+import (
+	"os"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"kvorum/internal/diskspace"
+)
+
+// Wait tracks the goroutines that wait for one kind of progress on a file system, such as a flush. The zero value has no waiters.
+type Wait struct {
+	mu        sync.Mutex
+	waiters   int
+	operation diskspace.Operation // outstanding while waiters is positive
+}
+
+// Join starts to wait for the disk, which may be nil. The caller must call Leave.
+func (w *Wait) Join(disk *diskspace.Disk) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiters++; w.waiters == 1 {
+		w.operation = disk.Begin()
+	}
+}
+
+// Leave ends a wait. That counts as progress for the other waiters.
+func (w *Wait) Leave() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiters--; w.waiters > 0 {
+		w.operation.Restart()
+		return
+	}
+	w.operation.End()
+	w.operation = diskspace.Operation{}
+}
+
+func (w *Wait) restart() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.operation.Restart()
+}
+
+// Wrap returns a view of fs, which must be on the given disk. Its fsyncs count as progress for the waits. If disk is nil, Wrap returns fs.
+func Wrap(fs vfs.FS, disk *diskspace.Disk, waits ...*Wait) vfs.FS {
+	if disk == nil {
+		return fs
+	}
+	return &view{fs, disk, waits}
+}
+
+type view struct {
+	vfs.FS
+	disk  *diskspace.Disk
+	waits []*Wait
+}
+
+func (v *view) Unwrap() vfs.FS { return v.FS }
+
+func (v *view) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	defer v.disk.Begin().End()
+	return v.wrap(v.FS.Create(name, category))
+}
+
+func (v *view) OpenReadWrite(name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
+	return v.wrap(v.FS.OpenReadWrite(name, category, options...)) // Reads open their segments with this call.
+}
+
+func (v *view) OpenDir(name string) (vfs.File, error) { return v.wrap(v.FS.OpenDir(name)) }
+
+func (v *view) Rename(from, to string) error {
+	defer v.disk.Begin().End()
+	return v.FS.Rename(from, to)
+}
+
+func (v *view) MkdirAll(dir string, permissions os.FileMode) error {
+	defer v.disk.Begin().End()
+	return v.FS.MkdirAll(dir, permissions)
+}
+
+// truncater is the method of operating system files that Pebble's interface omits. kvorum's vfs.Truncate looks for it, so a wrapped file must retain it.
+type truncater interface{ Truncate(size int64) error }
+
+func (v *view) wrap(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	if t, ok := f.(truncater); ok {
+		return &truncatableFile{file{f, v}, t}, nil
+	}
+	return &file{f, v}, nil
+}
+
+type file struct {
+	vfs.File
+	view *view
+}
+
+type truncatableFile struct {
+	file
+	truncater
+}
+
+func (f *file) Write(p []byte) (int, error) {
+	defer f.view.disk.Begin().End()
+	return f.File.Write(p)
+}
+
+func (f *file) WriteAt(p []byte, position int64) (int, error) {
+	defer f.view.disk.Begin().End()
+	return f.File.WriteAt(p, position)
+}
+
+func (f *file) Sync() error     { return f.sync(f.File.Sync) }
+func (f *file) SyncData() error { return f.sync(f.File.SyncData) }
+
+func (f *file) sync(call func() error) error {
+	err := call()
+	for _, w := range f.view.waits {
+		w.restart()
+	}
+	return err
+}
