@@ -1,0 +1,133 @@
+// Package sidecar defines the files that kvorum adds to Apache Kafka's directory layout, and reads and writes them.
+//
+// The table in table.go has one entry for each kind of file. It states who owns the file, how the file is written, and what happens if the file is missing,
+// is corrupt, or meets another program. The owner decides when to write the file and what it means. This package supplies the name, the size limit, the
+// checksum trailer and the atomic write.
+package sidecar
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/internal/kafka"
+	"kvorum/internal/textsum"
+)
+
+// File is one kind of file.
+type File struct {
+	// Name is the file's name. If a directory can have several such files, one asterisk stands for the part that differs.
+	Name  string
+	Place Place
+	// Owner is the only package that writes the file.
+	Owner   string
+	Purpose string
+	Format  Format
+	Write   Write
+	// MaxBytes limits how much of the file Dir.Read returns, and with that the memory that a corrupt file can use.
+	MaxBytes int64
+	// IfLost states what happens if the file is missing or corrupt.
+	IfLost string
+	Others Others
+}
+
+// Place is the kind of directory that contains a file.
+type Place string
+
+// The places. A broker's metadata directory is its first log directory by default.
+const (
+	InPartition   Place = "Partition directory"
+	InDeleted     Place = "Directory of a deleted topic's partition"
+	InStray       Place = "Directory of a stray log"
+	InLogDir      Place = "Log directory"
+	InMetadataDir Place = "Metadata log directory"
+)
+
+// Format is the encoding of a file, and how corruption is detected.
+type Format string
+
+// The formats.
+const (
+	// OffsetName needs no disk space to change, and cannot be torn.
+	OffsetName  Format = "Empty, with an offset in its name"
+	CheckedName Format = "Empty, with its state and a CRC in its name"
+	Empty       Format = "Empty"
+	// SealedJSON and SealedLines end with the trailer of package textsum. SealedLines starts with a line that has the version, 0.
+	SealedJSON  Format = "JSON with a trailer"
+	SealedLines Format = "Lines with a trailer"
+	// Checked is a format of the owner's that includes checksums, and Unchecked is one without.
+	Checked   Format = "Own format with checksums"
+	Unchecked Format = "No checksum"
+)
+
+// Write is how a file changes.
+type Write string
+
+// The ways to write a file.
+const (
+	Created  Write = "Created"
+	Renamed  Write = "Renamed"
+	Replaced Write = "Replaced atomically"
+	Appended Write = "Appended to, and replaced atomically"
+)
+
+// Others is what Apache Kafka and the releases that predate a file do with it.
+type Others string
+
+const (
+	// Remove applies to the names that end in .deleted. Those programs change a log without updating the file, and a stale file would be false evidence of
+	// a loss. They remove every file with that suffix when they open a log, and no other kind of file.
+	Remove Others = "Remove it"
+	// Ignore applies to files that stay true, or that are harmless when they are stale.
+	Ignore Others = "Ignore it"
+	// Refuse applies to the files whose purpose is to stop earlier releases. Apache Kafka ignores them, unless they are directories.
+	Refuse Others = "Earlier releases fail to start"
+)
+
+// With returns the name of the file that has the given text in place of the asterisk.
+func (f *File) With(text string) string { return strings.Replace(f.Name, "*", text, 1) }
+
+// At returns the name of the file that has an offset in place of the asterisk.
+func (f *File) At(offset kafka.Offset) string { return f.With(logfile.Name(offset, "")) }
+
+// Cut reports whether a name is one of this kind, and returns the text in place of the asterisk.
+func (f *File) Cut(name string) (text string, ok bool) {
+	prefix, suffix, varies := strings.Cut(f.Name, "*")
+	if !varies {
+		return "", name == f.Name
+	}
+	if text, ok = strings.CutPrefix(name, prefix); !ok {
+		return "", false
+	}
+	return strings.CutSuffix(text, suffix)
+}
+
+// Matches reports whether a name is one of this kind.
+func (f *File) Matches(name string) bool {
+	_, ok := f.Cut(name)
+	return ok
+}
+
+// Suffix returns the part of the name after the asterisk. f.Name must start with the asterisk.
+func (f *File) Suffix() string { return strings.TrimPrefix(f.Name, "*") }
+
+// Offsets returns the offsets from which At produces one of the names, in ascending order. f.Name must start with the asterisk.
+func (f *File) Offsets(names []string) []kafka.Offset { return logfile.Offsets(names, f.Suffix()) }
+
+// errMalformed means that a file without a trailer does not have the structure of its format, as after a truncation.
+var errMalformed = errors.New("file is corrupt")
+
+// Sealed reports whether Check applies to the file.
+func (f *File) Sealed() bool { return f.Format == SealedJSON || f.Format == SealedLines }
+
+// Check returns an error if the content of a sealed file is corrupt. Earlier releases write no trailer, so it also checks the structure.
+func (f *File) Check(data []byte) error {
+	_, err := textsum.Check(data)
+	lines := bytes.HasPrefix(data, []byte("0\n")) && bytes.HasSuffix(data, []byte("\n"))
+	if err == nil && (f.Format == SealedJSON && !json.Valid(data) || f.Format == SealedLines && !lines) {
+		return errMalformed
+	}
+	return err
+}

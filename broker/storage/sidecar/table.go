@@ -1,0 +1,234 @@
+package sidecar
+
+import (
+	"math"
+	"slices"
+)
+
+// All lists every kind of file, in the order of this table. docs/internals/formats/broker-files.md is generated from it.
+var All []*File
+
+func define(f File) *File {
+	All = append(All, &f)
+	return &f
+}
+
+// Find returns the kind of a file, or nil if the name is not in the table.
+func Find(name string) *File {
+	if i := slices.IndexFunc(All, func(f *File) bool { return f.Matches(name) }); i >= 0 {
+		return All[i]
+	}
+	return nil
+}
+
+// Each MaxBytes is far above the largest valid file. For example, it allows 500,000 segments in a manifest, and as many copies in SetAsideAges.
+
+// The files of a partition. Those whose names end in .deleted are in use, except for PatchSpool (see Remove).
+var (
+	Manifest = define(File{
+		Name: "*.manifest.deleted", Place: InPartition, Owner: "broker/storage/internal/manifest", Format: Checked, Write: Appended, MaxBytes: 256 << 20,
+		Purpose: "The sizes of sealed segments and the checksums of derived files. A log directory also has one, for its checkpoints.",
+		IfLost:  "The indexes are trusted until the scrubber has verified them. A segment that has lost its last batches can go undetected.",
+		Others:  Remove,
+	})
+	SegmentList = define(File{
+		Name: "00000000000000000000.segments.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Appended, MaxBytes: 1 << 31,
+		Purpose: "The segments that must exist, and the offset from which the log is known to be incomplete.",
+		IfLost:  "The list is written again from the existing segments. A segment that was lost together with the list looks like a gap from compaction.",
+		Others:  Remove,
+	})
+	DeletionState = define(File{
+		Name: "*.deletions.deleted", Place: InPartition, Owner: "broker/storage", Format: CheckedName, Write: Renamed,
+		Purpose: "The log start offset, the proofs of its deletions, and the progress of compaction.",
+		IfLost:  "The log starts at its checkpoint, has no proofs, and counts as purged up to its cleaner checkpoint. Other replicas can supply the proofs.",
+		Others:  Remove,
+	})
+	StartFile = define(File{
+		Name: "*.logstart.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Renamed,
+		Purpose: "The log start offset of a log that is or was tiered.",
+		IfLost:  "The offset comes from the checkpoint, the segment list or the leader epochs. In doubt it is too low, which deletes nothing.",
+		Others:  Remove,
+	})
+	RollMarker = define(File{
+		Name: "*.rolled.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Created,
+		Purpose: "The end of a rolled segment, until that segment is flushed.",
+		IfLost:  "If a power loss has shortened the segment, recovery takes the gap for the result of compaction.",
+		Others:  Remove,
+	})
+	CorruptionMarker = define(File{
+		Name: "*.corrupt.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Created,
+		Purpose: "The first offset of a corrupt range, until that range is repaired.",
+		IfLost:  "A read or the scrubber finds corrupt batches again. For missing batches, the marker may have been the only evidence.",
+		Others:  Remove,
+	})
+	PatchSpool = define(File{
+		Name: "*.patch.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
+		Purpose: "The batches that a running repair has fetched.",
+		IfLost:  "The repair starts again. The broker removes the file when it opens the log.",
+		Others:  Remove,
+	})
+	TruncationMarker = define(File{
+		Name: "kvorum-truncation", Place: InPartition, Owner: "broker/storage", Format: SealedLines, Write: Replaced, MaxBytes: 4096,
+		Purpose: "The first batch that a truncation has removed, until the segment is flushed.",
+		IfLost:  "A power loss before the flush can bring back the truncated batches.",
+		Others:  Ignore,
+	})
+	ProducerHistory = define(File{
+		Name: "*.batches", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
+		Purpose: "The last five batches of each producer in a producer snapshot.",
+		IfLost:  "The broker reads the batch headers before the snapshot. A retry of an older batch can fail with OUT_OF_ORDER_SEQUENCE_NUMBER.",
+		Others:  Ignore,
+	})
+	MirrorMarker = define(File{
+		Name: "kvorum-mirrored", Place: InPartition, Owner: "broker/storage", Format: Empty, Write: Created,
+		Purpose: "The log may have the producer IDs of another cluster.",
+		IfLost:  "The file is created again in the next leader epoch or after a restart. Until then, an adoption of the log would not reset its producers.",
+		Others:  Ignore,
+	})
+	RetainedLog = define(File{
+		Name: "kvorum-deleted", Place: InDeleted, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 1 << 20,
+		Purpose: "What a restore of the deleted topic needs, and the remaining restore window.",
+		IfLost:  "If the file is missing or empty, the directory is deleted. If it is corrupt, the directory becomes a stray log.",
+		Others:  Ignore,
+	})
+	StrayLog = define(File{
+		Name: "kvorum-stray", Place: InStray, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 4096,
+		Purpose: "Why the log became a stray, and its offsets at that time.",
+		IfLost:  "The log remains a stray, with the reason `unknown`.",
+		Others:  Ignore,
+	})
+)
+
+// The files of each log directory.
+var (
+	Inventory = define(File{
+		Name: "kvorum-partitions", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Unchecked, Write: Appended, MaxBytes: math.MaxInt64,
+		Purpose: "The partitions that have a segment file.",
+		IfLost:  "The checkpoints tell which partitions had records. Invalid lines are ignored.",
+		Others:  Ignore,
+	})
+	PurgedTopics = define(File{
+		Name: "kvorum-purged-topics", Place: InLogDir, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 128 << 10,
+		Purpose: "The last 1,000 purges of deleted topics.",
+		IfLost:  "A purged topic that a broker still retains gets its usual restore window.",
+		Others:  Ignore,
+	})
+	SetAsideRecords = define(File{
+		Name: "kvorum-set-aside-*.records", Place: InLogDir, Owner: "broker/storage", Format: Checked, Write: Replaced,
+		Purpose: "Records that a replica has discarded although they may have been committed.",
+		IfLost:  "The records are lost, unless another replica has set them aside too. A corrupt header is a health finding.",
+		Others:  Ignore,
+	})
+	SetAsideTemporary = define(File{
+		Name: "kvorum-set-aside-*.tmp", Place: InLogDir, Owner: "broker/storage", Format: Unchecked, Write: Created,
+		Purpose: "Records that are being set aside. The log still has them.",
+		IfLost:  "The replica copies the records again. The broker removes the file at startup.",
+		Others:  Ignore,
+	})
+	SetAsideAges = define(File{
+		Name: "kvorum-set-aside-ages", Place: InLogDir, Owner: "broker/storage", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
+		Purpose: "How long the broker has run since it set aside each copy that can expire.",
+		IfLost:  "The ages start at 0 again, which delays the expiry.",
+		Others:  Ignore,
+	})
+	ISRJournal = define(File{
+		Name: "kvorum-isr-journal", Place: InLogDir, Owner: "broker/replica", Format: SealedLines, Write: Replaced, MaxBytes: 64 << 20,
+		Purpose: "The ISR expansions that the metadata has not decided yet.",
+		IfLost:  "A missing file has no entries. With a corrupt file, the broker does not serve until a controller responds.",
+		Others:  Ignore,
+	})
+	Incarnation = define(File{
+		Name: "kvorum-incarnation", Place: InLogDir, Owner: "broker/lifecycle", Format: Checked, Write: Replaced, MaxBytes: 64 << 10,
+		Purpose: "The broker registration under which the directory was written.",
+		IfLost:  "The broker registers as a new incarnation, and does not serve until a controller responds.",
+		Others:  Ignore,
+	})
+	WAL = define(File{
+		Name: "kvorum-wal", Place: InLogDir, Owner: "broker/storage/wal", Format: Checked, Write: Created,
+		Purpose: "The directory of the write-ahead log, for topics with `flush.messages=1`.",
+		IfLost:  "After a power loss, this replica can lack acknowledged records. A corrupt frame counts as a loss, and a missing directory goes undetected.",
+		Others:  Refuse,
+	})
+	WALMark = define(File{
+		Name: "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Empty, Write: Created,
+		Purpose: "Stops the releases before 0.9.0, which would not replay the write-ahead log or would damage other data.",
+		IfLost:  "Those releases can start on the directory.",
+		Others:  Refuse,
+	})
+	CorruptWAL = define(File{
+		Name: "kvorum-wal-corrupt-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Checked, Write: Renamed,
+		Purpose: "A corrupt file of the write-ahead log that was set aside.",
+		IfLost:  "Nothing reads the file.",
+		Others:  Ignore,
+	})
+	ReleaseMark = define(File{
+		Name: "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-*", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Empty, Write: Created,
+		Purpose: "Stops the releases that lack a feature which the cluster uses.",
+		IfLost:  "Those releases can start on the directory, but the controllers reject their registration.",
+		Others:  Refuse,
+	})
+	RequiredRelease = define(File{
+		Name: "kvorum-required-release", Place: InLogDir, Owner: "broker/storage/wal", Format: Unchecked, Write: Replaced,
+		Purpose: "Tells the operator why the marks exist, and keeps the mark of the write-ahead log in place.",
+		IfLost:  "A clean shutdown removes the mark of the write-ahead log.",
+		Others:  Ignore,
+	})
+	WriteProbe = define(File{
+		Name: "kvorum-writable.tmp", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Empty, Write: Created,
+		Purpose: "Shows at startup that the directory is writable.",
+		IfLost:  "The file exists only for an instant.",
+		Others:  Ignore,
+	})
+	Reserve = define(File{
+		Name: "kvorum-reserve", Place: InLogDir, Owner: "internal/diskspace", Format: Unchecked, Write: Created,
+		Purpose: "Disk space that the node releases when the disk is full. Each disk has one such file.",
+		IfLost:  "The node creates the file again at its next start, if enough space is free.",
+		Others:  Ignore,
+	})
+	MetadataMark = define(File{
+		Name: "kvorum-metadata-mark", Place: InLogDir, Owner: "node", Format: Checked, Write: Replaced,
+		Purpose: "An offset up to which the metadata log of a combined node was durable.",
+		IfLost:  "Unless another directory has the mark, a metadata log that was restored from an old copy goes undetected.",
+		Others:  Ignore,
+	})
+)
+
+// The files that a broker has once, in its metadata.log.dir.
+var (
+	ProducerIDs = define(File{
+		Name: "kvorum-producer-ids", Place: InMetadataDir, Owner: "broker/producerid", Format: Checked, Write: Replaced, MaxBytes: 1 << 10,
+		Purpose: "Unused producer IDs for a controller outage.",
+		IfLost:  "A broker that starts without a controller cannot assign producer IDs.",
+		Others:  Ignore,
+	})
+	ScrubState = define(File{
+		Name: "kvorum-scrub-state", Place: InMetadataDir, Owner: "broker/scrub", Format: Checked, Write: Replaced, MaxBytes: 256 << 20,
+		Purpose: "The progress of the scrubber, and the mismatches that it has found.",
+		IfLost:  "The broker scrubs all replicas again: immediately if the file is corrupt, and after about an hour if it is missing.",
+		Others:  Ignore,
+	})
+	RemoteCatalog = define(File{
+		Name: "kvorum-remote-catalog.*", Place: InMetadataDir, Owner: "broker/remote/catalog", Format: Checked, Write: Replaced,
+		Purpose: "A checkpoint of one partition of `__remote_log_metadata`.",
+		IfLost:  "The broker reads that partition from offset 0.",
+		Others:  Ignore,
+	})
+	DeletedTieredTopics = define(File{
+		Name: "kvorum-remote-deleted-topics", Place: InMetadataDir, Owner: "broker/remote", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
+		Purpose: "The deleted topics that may still have remote segments, and their restore windows.",
+		IfLost:  "Other brokers delete the segments, or a health check reports them. No deletion happens earlier.",
+		Others:  Ignore,
+	})
+	Restoring = define(File{
+		Name: "kvorum-restoring", Place: InMetadataDir, Owner: "broker/remote/restore", Format: Unchecked, Write: Replaced,
+		Purpose: "A restore from a backup is incomplete, so the node must not start.",
+		IfLost:  "The node can start with a part of the restored files.",
+		Others:  Ignore,
+	})
+	Restored = define(File{
+		Name: "kvorum-restored", Place: InMetadataDir, Owner: "broker/remote/restore", Format: Unchecked, Write: Replaced,
+		Purpose: "The node was restored from a backup.",
+		IfLost:  "The metadata and the remote segment catalog also show that the cluster was restored.",
+		Others:  Ignore,
+	})
+)
