@@ -6,10 +6,8 @@ import (
 	"math"
 
 	"kvorum/broker/storage/producer"
-	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -151,11 +149,8 @@ func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appe
 // append writes validated batches that have their final offsets. l.appending must be held.
 func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended, error) {
 	// The wait for the lock is not tracked, because an index rebuild can hold it for seconds on a working disk.
-	l.appendOperation = l.options.Disk.Begin()
-	defer func() {
-		l.appendOperation.End()
-		l.appendOperation = diskspace.Operation{}
-	}()
+	l.dir.appendWait.Join(l.options.Disk)
+	defer l.dir.appendWait.Leave()
 	a := Appended{First: r.first, Last: r.last, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: r.maxTimestamp}
 	c := l.config.Load()
 	// A follower accepts any size from the leader, because segment.bytes may have been lowered since the leader's append.
@@ -203,13 +198,6 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	s.size.Add(r.size)
 	s.modified = o.NowMs
 	return a, nil
-}
-
-// syncNames fsyncs the log's directory. An append may need several fsyncs, and the stall timeout applies to each. l.appending must be held.
-func (l *Log) syncNames() error {
-	l.appendOperation.Restart()
-	defer l.appendOperation.Restart()
-	return vfs.SyncDir(l.fs(), l.dir)
 }
 
 // validateProducers validates the batches against the producer state and detects duplicates.

@@ -272,7 +272,7 @@ func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 // cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
 func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) ([]string, error) {
 	l := c.l
-	cleaned, err := createSegment(l.files, l.dir, group[0].base, logfile.Cleaned, c.nowMs)
+	cleaned, err := createSegment(l.dir, group[0].base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
 	}
@@ -365,7 +365,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	l := c.l
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
-	if err := l.releaseWAL(); err != nil {
+	if err := l.dir.releaseWAL(); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}
 	if purgedEnd > 0 {
@@ -378,7 +378,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
-	if err := errors.Join(l.unlistReplaced(replaced), l.unrecord(group)); err != nil {
+	if err := errors.Join(l.list.remove(replaced, true), l.unrecord(group)); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}
@@ -387,7 +387,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if err := cleaned.renameFrom(logfile.Cleaned, logfile.Swap); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.dir.Sync(); err != nil {
 		return nil, l.fail(err)
 	}
 	l.appending.Lock()
@@ -397,7 +397,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if l.check() != nil || l.truncations.Load() != c.truncations || at < 0 || len(all) < at+len(group) || !slices.Equal(all[at:at+len(group)], group) {
 		// The segments were truncated or deleted. Remove the new files before anything else can fail, or the next Open would replace the current segments
 		// with the .swap files.
-		if err := errors.Join(cleaned.remove(), vfs.SyncDir(l.fs(), l.dir)); err != nil {
+		if err := errors.Join(cleaned.remove(), l.dir.Sync()); err != nil {
 			return nil, l.fail(err)
 		}
 		return nil, ErrRewriteAborted
@@ -409,7 +409,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 		err = cleaned.renameFrom(logfile.Swap, "")
 	}
 	if err == nil {
-		err = vfs.SyncDir(l.fs(), l.dir)
+		err = l.dir.Sync()
 	}
 	if err == nil {
 		err = errors.Join(l.dropSnapshotsBetween(cleaned.base, next[at+1].base), l.saveManifest(false))

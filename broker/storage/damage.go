@@ -15,12 +15,8 @@ import (
 // Each segment has a list of its known corrupt ranges. Reads stop before a range and continue after it, nothing is appended to such a segment, and it is
 // neither compacted nor uploaded. Only a repair, a truncation or the deletion of the segment removes a range.
 
-const (
-	// corruptSuffix names an empty file for the first offset of each range. It ends in .deleted so that Apache Kafka and earlier releases remove the file.
-	corruptSuffix = ".corrupt" + logfile.Deleted
-	// maxCorruptRanges limits the list of one segment. Further ranges are merged with the last one.
-	maxCorruptRanges = 256
-)
+// maxCorruptRanges limits the list of one segment. Further ranges are merged with the last one.
+const maxCorruptRanges = 256
 
 // Corruption describes a corrupt range in the files of a partition.
 type Corruption struct {
@@ -164,41 +160,21 @@ func (l *Log) markCorrupt(c Corruption) error {
 	if c.From >= c.To {
 		return nil
 	}
-	if !slices.Contains(l.corruptMarkers, c.From) {
-		if err := logfile.Write(l.fs(), l.at(logfile.Name(c.From, corruptSuffix)), nil); err != nil {
-			return err
-		}
-		l.corruptMarkers = append(l.corruptMarkers, c.From)
-	}
-	if c.Bytes > 0 {
-		return nil
-	}
-	return l.syncNames()
-}
-
-// dropCorruptMarkers durably removes the markers that no range starts at. A marker that reappeared would make a later gap look like a loss. l.appending must
-// be held.
-func (l *Log) dropCorruptMarkers() (err error) {
-	before := len(l.corruptMarkers)
-	l.corruptMarkers = slices.DeleteFunc(l.corruptMarkers, func(at kafka.Offset) bool {
-		if _, needed := l.CorruptionAt(at); needed {
-			return false
-		}
-		if failure := l.fs().Remove(l.at(logfile.Name(at, corruptSuffix))); failure != nil && !errors.Is(failure, errNotExist) {
-			err = failure
-		}
-		return true
-	})
-	if err != nil || len(l.corruptMarkers) == before {
+	if err := l.corruptMarkers.Add(c.From); err != nil || c.Bytes > 0 {
 		return err
 	}
-	return l.syncNames()
+	return l.dir.Sync()
+}
+
+// dropCorruptMarkers durably removes the markers that lie in no range. l.appending must be held.
+func (l *Log) dropCorruptMarkers() error {
+	return l.corruptMarkers.Take(func(at kafka.Offset) bool { _, needed := l.CorruptionAt(at); return !needed }).Remove()
 }
 
 // restoreCorruptions examines the marked offsets that loading the log has not explained, and removes the markers of those that are intact.
 func (l *Log) restoreCorruptions() error {
 	all := *l.segments.Load()
-	for _, at := range slices.Clone(l.corruptMarkers) {
+	for _, at := range l.corruptMarkers.All() {
 		if i := floor(all, at); i >= 0 && at < l.LogEnd() {
 			if err := l.restoreCorruption(all[i], at); err != nil {
 				return err

@@ -73,7 +73,7 @@ func (l *Log) deleteRecords(to kafka.Offset, withStartFile bool) (kafka.Offset, 
 		return l.LogStart(), err
 	}
 	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
-	err = vfs.SyncDir(l.fs(), l.dir)
+	err = l.dir.Sync()
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if closed := l.check(); closed != nil { // The directory may have been renamed.

@@ -3,7 +3,6 @@ package storage
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"hash/fnv"
@@ -11,14 +10,13 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
 // The deletion state is stored in the name of an empty file, so that changing it needs no disk space (docs/internals/formats/partition-directory.md). The
-// name has a checksum, and takes precedence over log-start-offset-checkpoint. It ends in .deleted so that Apache Kafka and earlier releases
-// remove the file when they open the log, and cannot leave it stale.
-const deletionsSuffix = ".deletions" + logfile.Deleted
+// name has a checksum, and takes precedence over log-start-offset-checkpoint.
 
 // deletionsFile describes the file that holds the deletion state.
 type deletionsFile struct {
@@ -32,16 +30,16 @@ type deletionsFile struct {
 func deletionsName(s deletion.State, sequence uint64) string {
 	data := deletion.Note{State: s}.Append(binary.AppendUvarint(nil, sequence))
 	data = binary.BigEndian.AppendUint32(data, crc32.Checksum(data, castagnoli))
-	return logfile.Name(s.Start, "."+hex.EncodeToString(data)+deletionsSuffix)
+	return sidecar.DeletionState.With(logfile.Name(s.Start, "."+hex.EncodeToString(data)))
 }
 
 // parseDeletionsName returns false for any name that deletionsName did not produce.
 func parseDeletionsName(name string) (deletionsFile, bool) {
-	_, rest, _ := logfile.Parse(name)
-	text, ok := strings.CutSuffix(strings.TrimPrefix(rest, "."), deletionsSuffix)
+	text, ok := sidecar.DeletionState.Cut(name)
 	if !ok {
 		return deletionsFile{}, false
 	}
+	_, text, _ = strings.Cut(text, ".")
 	data, _ := hex.DecodeString(text) // The comparison below rejects anything malformed.
 	sequence, size := binary.Uvarint(data)
 	note, _ := deletion.ParseNote(data[max(size, 0):])
@@ -60,7 +58,7 @@ func (l *Log) loadDeletions(names []string, all []*segment) error {
 			found, *file = *file, found
 		}
 		if found.name != "" {
-			if err := l.fs().Remove(l.at(found.name)); err != nil {
+			if err := l.dir.FS.Remove(l.dir.At(found.name)); err != nil {
 				return err
 			}
 		}
@@ -135,8 +133,8 @@ func (l *Log) saveDeletions(s deletion.State) error {
 	if err == nil || old.name == "" {
 		return err
 	}
-	l.deletions.file, l.newFiles = deletionsFile{sequence: l.deletions.file.sequence, unsynced: true}, true
-	if removed := l.fs().Remove(l.at(old.name)); removed != nil && !errors.Is(removed, errNotExist) {
+	l.deletions.file, l.dir.newFiles = deletionsFile{sequence: l.deletions.file.sequence, unsynced: true}, true
+	if removed := l.dir.Remove(old.name); removed != nil {
 		return fmt.Errorf("remove the outdated deletion state of %s: %w", l.options.Partition, removed)
 	}
 	return err
@@ -146,28 +144,16 @@ func (l *Log) saveDeletions(s deletion.State) error {
 func (l *Log) writeDeletions(s deletion.State) error {
 	old := l.deletions.file
 	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}
-	err := l.persistTopicID()
+	err := l.dir.persistTopicID()
 	if err == nil {
-		err = l.renameOrCreate(old.name, next.name)
+		err = l.dir.Rename(old.name, next.name)
 	}
 	if err != nil {
 		l.deletions.file.sequence = next.sequence // The new file may exist nevertheless.
 		return fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
 	}
-	l.deletions.file, l.newFiles = next, true
+	l.deletions.file, l.dir.newFiles = next, true
 	return nil
-}
-
-// renameOrCreate renames an empty file, or creates it if from is empty or no longer exists.
-func (l *Log) renameOrCreate(from, to string) error {
-	err := errNotExist
-	if from != "" {
-		err = l.fs().Rename(l.at(from), l.at(to))
-	}
-	if errors.Is(err, errNotExist) {
-		err = logfile.Write(l.fs(), l.at(to), nil)
-	}
-	return err
 }
 
 // syncDeletions makes the stored state durable. l.appending must be held.
@@ -176,7 +162,7 @@ func (l *Log) syncDeletions() error {
 		return nil
 	}
 	l.deletions.file.unsynced = false
-	return vfs.SyncDir(l.fs(), l.dir)
+	return l.dir.Sync()
 }
 
 // storesStart reports whether the stored state has the given log start offset.

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
@@ -37,7 +38,7 @@ func reopenWith(t *testing.T, l *Log, checkpoint kafka.Offset, change func(path 
 	o.Clean, o.LogStart = true, checkpoint
 	err := l.Close()
 	if err == nil && change != nil {
-		err = change(l.at(l.deletions.file.name))
+		err = change(l.dir.At(l.deletions.file.name))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -76,7 +77,7 @@ func TestSegmentsBelowAnUnprovenStartRemain(t *testing.T) {
 	if err := l.Roll(testNow); err != nil {
 		t.Fatal(err)
 	}
-	l = reopenWith(t, l, 100, l.fs().Remove)
+	l = reopenWith(t, l, 100, l.dir.FS.Remove)
 	wantStart(t, l, 100, 0)
 	if paths, err := applyRetention(l, testNow); len(paths) > 0 || err != nil {
 		t.Errorf("retention removed %v: %v", paths, err)
@@ -154,7 +155,7 @@ func TestLoweredStartOverridesTheCheckpointOfAnInheritedLog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := trimmedLog(t)
-			l = reopenWith(t, l, 15, l.fs().Remove)
+			l = reopenWith(t, l, 15, l.dir.FS.Remove)
 			must(t, c.truncate(l))
 			appendN(t, l, 2, 10, 100, 1)
 			if got := reopenWith(t, l, 15, nil).LogStart(); got != c.want {
@@ -211,7 +212,7 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			full := false
 			o := testOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-				if full && strings.HasSuffix(op.Path, deletionsSuffix) && op.Kind != errorfs.OpRemove {
+				if full && strings.HasSuffix(op.Path, sidecar.DeletionState.Suffix()) && op.Kind != errorfs.OpRemove {
 					return syscall.ENOSPC
 				}
 				return nil
@@ -223,7 +224,7 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 			_, err := l.DeleteRecordsTo(35)
 			must(t, err)
 			if l.options.Config, o.Config = c.config, c.config; c.proven == 0 {
-				l = reopenWith(t, l, 35, l.fs().Remove)
+				l = reopenWith(t, l, 35, l.dir.FS.Remove)
 			}
 			full = true
 			if l.TruncateTo(10) == nil || !vfs.Exhausted(l.Err()) {
@@ -355,7 +356,7 @@ func TestCompactionLeavesNoFilesOfMergedSegments(t *testing.T) {
 		}
 		c.clean(t, 1<<20)
 	}
-	names := storagetest.ListAll(t, c.l.fs(), "/log")
+	names := storagetest.ListAll(t, c.l.dir.FS, "/log")
 	for _, name := range names {
 		base, _, ok := logfile.Parse(name)
 		if ok && !strings.HasSuffix(name, logfile.Deleted) && !slices.Contains(names, logfile.Name(base, logfile.Log)) {
@@ -369,7 +370,7 @@ func TestDeletionStateOverridesTheStartFile(t *testing.T) {
 		x := newTail(t)
 		x.must(x.AdvanceStartDurably(c.start))
 		x.stop(true)
-		x.must(x.fs().Rename(x.at(logfile.Name(c.start, startSuffix)), x.at(logfile.Name(c.damaged, startSuffix))))
+		x.must(x.dir.FS.Rename(x.dir.At(sidecar.StartFile.At(c.start)), x.dir.At(sidecar.StartFile.At(c.damaged))))
 		x.open()
 		x.wantStarts(c.start, 20)
 	}

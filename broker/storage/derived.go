@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 
@@ -9,9 +8,9 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -51,19 +50,8 @@ func (l *Log) exclusively(s *segment, f func(*segment) error) error {
 	return f(s)
 }
 
-func (l *Log) logRebuild(path string, cause error) {
-	l.logger.Warn("rebuilding corrupt file", "partition", l.options.Partition.String(), "file", path, "error", cause)
-	l.countRebuild()
-}
-
-func (l *Log) countRebuild() {
-	if n := l.options.Rebuilds; n != nil {
-		n.Add(1)
-	}
-}
-
 func (l *Log) checkFileSize(s *segment) error {
-	info, err := l.fs().Stat(s.log.Name())
+	info, err := l.dir.FS.Stat(s.log.Name())
 	if errors.Is(err, errNotExist) {
 		return l.checkSize(s, 0)
 	}
@@ -83,7 +71,7 @@ func (l *Log) checkIndexes(s *segment) error {
 		}
 		switch {
 		case errors.Is(err, index.ErrCorrupt):
-			l.logRebuild(s.log.Name(), err)
+			l.dir.logRebuild(s.log.Name(), err)
 			return l.rebuildIndexes(s, s.size.Load())
 		case err == nil && s != l.active(): // A full disk may have deferred the writes of a rebuild.
 			return errors.Join(s.offsets.Flush(), s.times.Flush())
@@ -107,7 +95,7 @@ func (l *Log) checkAborted(s *segment) error {
 		if !errors.Is(cause, index.ErrCorrupt) || err != nil {
 			return errors.Join(cause, err)
 		}
-		l.logRebuild(s.aborted.File().Name(), cause)
+		l.dir.logRebuild(s.aborted.File().Name(), cause)
 		return errors.Join(s.aborted.Replace(list), s.aborted.Verify())
 	})
 }
@@ -200,47 +188,28 @@ func (l *Log) checkPartitionFiles() error {
 		l.segmentCreated() // The inventory identifies the file.
 	}
 	if name := l.deletions.file.name; name != "" {
-		err = l.restoreFile(name, nil)
+		err = l.dir.restoreFile(name, nil)
 	} else if s := l.deletionState(); s.Start > l.FirstSegmentBase() || s.Purge.End > 0 { // Only the checkpoints have the state of an inherited log.
 		err = l.saveDeletions(s)
 	}
 	if start := l.savedStart(); start != kafka.NoOffset {
-		err = errors.Join(err, l.restoreFile(logfile.Name(start, startSuffix), nil))
+		err = errors.Join(err, l.dir.restoreFile(sidecar.StartFile.At(start), nil))
 	}
-	err = errors.Join(err, l.checkEpochs(), l.derived.manifest.Check())
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	if l.list.dirty {
-		return errors.Join(err, l.storeList())
-	}
-	if len(l.list.bases) > 0 || l.list.hasGap {
-		err = errors.Join(err, l.restoreFile(segmentListFile, l.list.encode()))
-	}
-	return err
-}
-
-// restoreFile durably writes a small file unless it has the given content.
-func (l *Log) restoreFile(name string, content []byte) error {
-	found, err := logfile.Read(l.fs(), l.at(name))
-	if err == nil && bytes.Equal(found, content) || vfs.Exhausted(err) {
-		return err
-	}
-	l.logRebuild(l.at(name), err)
-	return vfs.Replace(l.fs(), l.at(name), content)
+	return errors.Join(err, l.checkEpochs(), l.dir.manifest.Check(), l.list.restore())
 }
 
 // checkTopicID rewrites partition.metadata unless it has the log's topic ID.
 func (l *Log) checkTopicID() (rewritten bool, err error) {
-	if l.TopicID().IsZero() || checkpoint.CheckTopicID(l.fs(), l.dir, l.TopicID()) == nil {
+	if l.TopicID().IsZero() || checkpoint.CheckTopicID(l.dir.FS, l.dir.Path, l.TopicID()) == nil {
 		return false, nil
 	}
-	return true, l.restoreFile(checkpoint.PartitionMetadata, checkpoint.AppendTopicID(nil, l.TopicID()))
+	return true, l.dir.restoreFile(checkpoint.PartitionMetadata, checkpoint.AppendTopicID(nil, l.TopicID()))
 }
 
 // checkEpochs rewrites the leader epoch checkpoint if it is not what was last written, or has no checksum yet.
 func (l *Log) checkEpochs() error {
-	m := l.derived.manifest
-	stored, err := checkpoint.LoadEpochs(l.fs(), l.dir, m)
+	m := l.dir.manifest
+	stored, err := checkpoint.LoadEpochs(l.dir.FS, l.dir.Path, m)
 	if err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
 		return err
 	}
@@ -249,7 +218,7 @@ func (l *Log) checkEpochs() error {
 	l.epochLock.Unlock()
 	switch {
 	case err != nil || written != 0 && sumOf(stored) != written:
-		l.logRebuild(l.at(checkpoint.EpochsFile), err)
+		l.dir.logRebuild(l.dir.At(checkpoint.EpochsFile), err)
 	case written != 0 && (stored.Len() == 0 || m.Revision(checkpoint.EpochsFile) > 0), written == 0 && l.RecoveryPoint() == 0:
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 )
 
 // wantNoFalseAlarm checks that the manifest of a log that has recovered from a crash declares nothing corrupt.
@@ -38,13 +38,13 @@ func TestIndexOfAnApacheKafka3FollowerIsAdopted(t *testing.T) {
 	where, err := x.Locate(12)
 	x.must(err)
 	x.stop(true)
-	x.remove(manifest.Suffix)
+	x.remove(sidecar.Manifest.Suffix())
 	// Offsets 12 to 19 arrived in one append.
 	name, entry := logfile.Name(10, logfile.Index), binary.BigEndian.AppendUint64(nil, 9<<32|uint64(where.Position))
 	x.overwrite(name, string(entry))
 	x.open()
 	x.must(x.CheckDerived(10))
-	if e, _ := x.derived.manifest.Segment(10); e.Offsets != index.SumOf(entry) {
+	if e, _ := x.dir.manifest.Segment(10); e.Offsets != index.SumOf(entry) {
 		t.Errorf("the manifest has %+v, want the checksum of the unchanged index", e.Offsets)
 	}
 }

@@ -128,7 +128,7 @@ func (l *Log) storeEpochs(epochs *checkpoint.Epochs) error {
 
 // writeEpochs durably replaces the leader epoch checkpoint. l.flushing must be held.
 func (l *Log) writeEpochs(epochs *checkpoint.Epochs) error {
-	return checkpoint.Write(l.fs(), l.at(checkpoint.EpochsFile), epochs.Append(nil), l.derived.manifest)
+	return checkpoint.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), epochs.Append(nil), l.dir.manifest)
 }
 
 // LatestEpoch returns the epoch of the last record, or a later epoch that this replica has started as leader. It returns NoEpoch if there is neither.

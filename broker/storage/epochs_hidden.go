@@ -30,7 +30,7 @@ func (l *Log) findHiddenEpochs() {
 
 // headerShowsEpoch reports whether a corrupt range is one batch whose header confirms the leader epoch that the log has for it.
 func (l *Log) headerShowsEpoch(c Corruption) bool {
-	f, err := l.fs().Open(c.File)
+	f, err := l.dir.FS.Open(c.File)
 	if err != nil {
 		return false
 	}

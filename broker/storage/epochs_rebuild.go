@@ -30,7 +30,7 @@ type epochScan struct {
 // removes nothing. An epoch that follows a gap may really start earlier, so it raises LateEpochStart. damaged is true if the epochs must not be trusted.
 func (l *Log) rebuildEpochs(all []*segment) (damaged bool, err error) {
 	l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
-	l.countRebuild()
+	l.dir.countRebuild()
 	l.epochSum, l.newEpochs = 0, true
 	var scan epochScan
 	for i, s := range all {

@@ -134,7 +134,7 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			if _, err := l.DeleteRecordsTo(2); err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(l.Close(), lose(mem, l.at(checkpoint.EpochsFile))); err != nil {
+			if err := errors.Join(l.Close(), lose(mem, l.dir.At(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
 			storagetest.Overwrite(t, mem, l.active().log.Name(), 100, []byte("damage")...)
@@ -156,8 +156,8 @@ func TestEpochsFromCorruptHeadersAreNotTrusted(t *testing.T) {
 	for field, position := range map[string]int64{"base offset": 5, "epoch": 12, "magic": 16} {
 		t.Run(field, func(t *testing.T) {
 			l := watchedLog(t, 400)
-			mem, o := l.fs(), l.options
-			if err := errors.Join(l.Close(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
+			mem, o := l.dir.FS, l.options
+			if err := errors.Join(l.Close(), mem.Remove(l.dir.At(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
 			storagetest.Overwrite(t, mem, (*l.segments.Load())[0].log.Name(), position, 0x40)
@@ -175,9 +175,9 @@ func TestTornTailDoesNotDiscreditRebuiltEpochs(t *testing.T) {
 	for field, position := range map[string]int64{"base offset": 7, "magic": 16} {
 		t.Run(field, func(t *testing.T) {
 			l := watchedLog(t, 200)
-			mem, o := l.fs(), l.options
+			mem, o := l.dir.FS, l.options
 			appendAs(t, l, 9, 6)
-			if err := errors.Join(l.Flush(), mem.Remove(l.at(checkpoint.EpochsFile))); err != nil {
+			if err := errors.Join(l.Flush(), mem.Remove(l.dir.At(checkpoint.EpochsFile))); err != nil {
 				t.Fatal(err)
 			}
 			storagetest.Overwrite(t, mem, l.active().log.Name(), position, 0)

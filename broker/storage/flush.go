@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -22,7 +23,7 @@ func (l *Log) Flush() error {
 	if err != nil {
 		return err
 	}
-	return l.failFlush(l.flushList())
+	return l.failFlush(l.list.flush(l.check))
 }
 
 // flush makes the records and the manifest durable. l.flushing must be held.
@@ -54,7 +55,7 @@ func (l *Log) flushRecords() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.removeTruncationMarker(), l.removeRollMarkers(w.rollMarkers), l.updateManifest())
+		err = errors.Join(l.truncation.remove(), w.rollMarkers.Remove(), l.updateManifest())
 	}
 	if err != nil {
 		return l.failFlush(err)
@@ -81,14 +82,14 @@ type pendingWork struct {
 	names     bool
 	epochs    *checkpoint.Epochs // nil if the leader epoch checkpoint is up to date
 	// rollMarkers become unnecessary once the segments are durable.
-	rollMarkers []kafka.Offset
+	rollMarkers sidecar.Markers
 }
 
 // pending collects everything that is not yet durable, and writes the buffered index entries.
 func (l *Log) pending() (pendingWork, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	w := pendingWork{end: l.LogEnd(), names: l.newFiles, newDir: l.newDir, topicID: l.newDir && !l.idSynced}
+	w := pendingWork{end: l.LogEnd(), names: l.dir.newFiles, newDir: l.dir.newDir, topicID: l.dir.newDir && !l.dir.idSynced}
 	if l.fresh() {
 		return pendingWork{end: w.end}, nil // A log without a segment file has nothing to lose.
 	}
@@ -110,8 +111,8 @@ func (l *Log) pending() (pendingWork, error) {
 		}
 	}
 	w.epochs = l.changedEpochs(w.end)
-	w.rollMarkers, l.rollMarkers = l.rollMarkers, nil
-	l.newFiles, l.newDir, l.rolled, l.unflushed = false, false, false, 0
+	w.rollMarkers = l.rollMarkers.Take(func(kafka.Offset) bool { return true })
+	l.dir.newFiles, l.dir.newDir, l.rolled, l.unflushed = false, false, false, 0
 	return w, nil
 }
 
@@ -119,7 +120,7 @@ func (l *Log) pending() (pendingWork, error) {
 // rebuilds them.
 func (l *Log) syncPending(w pendingWork) error {
 	if w.topicID {
-		if err := l.due.synced(checkpoint.SyncTopicID(l.fs(), l.dir)); err != nil {
+		if err := checkpoint.SyncTopicID(l.dir.FS, l.dir.Path); err != nil {
 			return err
 		}
 	}
@@ -127,7 +128,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		if err := l.check(); err != nil { // The directory may belong to another log by now.
 			return err
 		}
-		if err := l.due.synced(l.writeEpochs(w.epochs)); err != nil {
+		if err := l.writeEpochs(w.epochs); err != nil {
 			return err
 		}
 	}
@@ -137,48 +138,48 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	for _, at := range w.snapshots {
-		if err := l.due.synced(l.syncSnapshot(at)); err != nil {
+		if err := l.syncSnapshot(at); err != nil {
 			return err
 		}
 	}
 	if w.names || w.newDir {
-		if err := l.due.synced(vfs.SyncDir(l.fs(), l.dir)); err != nil {
+		if err := l.dir.Sync(); err != nil {
 			return err
 		}
 	}
 	if w.newDir && l.options.SyncParent != nil {
-		return l.due.synced(l.options.SyncParent())
+		return l.options.SyncParent()
 	}
 	return nil
 }
 
 func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 	if s.synced.Load() < size && !planted.Is(planted.FlushNothing) {
-		if err := l.due.synced(s.log.Sync()); err != nil {
+		if err := s.log.Sync(); err != nil {
 			return err
 		}
 		s.synced.Store(size)
 	}
-	if err := l.due.synced(s.aborted.Sync()); err != nil {
+	if err := s.aborted.Sync(); err != nil {
 		return err
 	}
 	if !sealed {
 		return nil
 	}
-	return errors.Join(l.due.synced(s.offsets.File().Sync()), l.due.synced(s.times.File().Sync()))
+	return errors.Join(s.offsets.File().Sync(), s.times.File().Sync())
 }
 
 // syncSnapshot makes a snapshot durable, and its history file if it has one.
 func (l *Log) syncSnapshot(at kafka.Offset) error {
-	history := l.at(logfile.Name(at, logfile.History))
-	_, err := l.fs().Stat(history)
+	history := l.dir.At(sidecar.ProducerHistory.At(at))
+	_, err := l.dir.FS.Stat(history)
 	if err == nil {
-		err = l.due.synced(syncFile(l.fs(), history))
+		err = syncFile(l.dir.FS, history)
 	}
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}
-	return syncFile(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)))
+	return syncFile(l.dir.FS, l.dir.At(logfile.Name(at, logfile.Snapshot)))
 }
 
 func syncFile(fsys vfs.FS, path string) error {
@@ -246,7 +247,7 @@ func (l *Log) finish() error {
 	if err := l.flush(); err != nil {
 		return err
 	}
-	return l.failFlush(l.flushList())
+	return l.failFlush(l.list.flush(l.check))
 }
 
 // complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.
@@ -292,7 +293,7 @@ func (l *Log) writeRest() error {
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
 		return l.writeEpochs(w.epochs)
 	}
-	return logfile.Write(l.fs(), l.at(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), l.derived.manifest.Revision(checkpoint.EpochsFile)+1))
+	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), l.dir.manifest.Revision(checkpoint.EpochsFile)+1))
 }
 
 func (l *Log) hasProducers() bool {
@@ -308,5 +309,5 @@ var errRemoved = errors.New("partition was removed from the log directory")
 // directory may be renamed afterwards.
 func (l *Log) Abandon() error {
 	l.Fail(errRemoved) // Prevent Close from writing.
-	return errors.Join(l.Close(), l.releaseWAL())
+	return errors.Join(l.Close(), l.dir.releaseWAL())
 }

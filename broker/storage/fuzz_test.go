@@ -108,7 +108,7 @@ func FuzzRecover(f *testing.F) {
 // segmentBytes returns the content of the log's only segment.
 func segmentBytes(t testing.TB, l *Log) []byte {
 	t.Helper()
-	data, err := logfile.Read(l.fs(), l.at("00000000000000000000.log"))
+	data, err := logfile.Read(l.dir.FS, l.dir.At("00000000000000000000.log"))
 	if err != nil || int64(len(data)) != l.Size() {
 		t.Fatalf("%d bytes, size %d: %v", len(data), l.Size(), err)
 	}

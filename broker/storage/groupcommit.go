@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/storage/wal"
-	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
 
@@ -25,37 +24,6 @@ type dueFlush struct {
 	mu sync.Mutex // acquired after Log.appending, and never held during I/O
 	flushTarget
 	truncations int // A truncation invalidates the target of a running CompleteFlush.
-	// operation tracks all running calls of CompleteFlush for stall detection, and waiters counts them.
-	operation diskspace.Operation
-	waiters   int
-}
-
-// join tracks a call of CompleteFlush until leave is called.
-func (d *dueFlush) join(disk *diskspace.Disk) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.waiters++; d.waiters == 1 {
-		d.operation = disk.Begin()
-	}
-}
-
-func (d *dueFlush) leave() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.waiters--; d.waiters > 0 {
-		d.operation.Restart()
-		return
-	}
-	d.operation.End()
-	d.operation = diskspace.Operation{}
-}
-
-// synced restarts the stall timeout after one of the many fsyncs that a flush can need. It returns err.
-func (d *dueFlush) synced(err error) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.operation.Restart()
-	return err
 }
 
 // flushTarget specifies what makes the records below end durable: a Flush that reaches flushTo, and a commit of the write-ahead log.
@@ -79,8 +47,8 @@ func (l *Log) noteAppend(s *segment, records []byte, r appendSummary, flushMessa
 	var commit wal.Commit
 	var added bool
 	// While a truncation marker exists, the segment on disk may still have the removed batches after the position of this append.
-	if l.options.WAL != nil && flushMessages == 1 && d.continued && d.end == start && l.truncation.Load() == nil {
-		commit, added = l.options.WAL.Add(&wal.Entry{Log: l.dirName, TopicID: l.TopicID(), Segment: s.base, Position: s.size.Load(), Data: records})
+	if l.options.WAL != nil && flushMessages == 1 && d.continued && d.end == start && !l.truncation.exists() {
+		commit, added = l.options.WAL.Add(&wal.Entry{Log: l.dir.name, TopicID: l.TopicID(), Segment: s.base, Position: s.size.Load(), Data: records})
 	}
 	if d.end, d.continued = r.last+1, true; added {
 		d.commit = commit
@@ -128,8 +96,8 @@ func (l *Log) CompleteFlush() error {
 		return nil
 	}
 	d := &l.due
-	d.join(l.options.Disk)
-	defer d.leave()
+	l.dir.flushWait.Join(l.options.Disk)
+	defer l.dir.flushWait.Leave()
 	d.mu.Lock()
 	target, truncations := d.flushTarget, d.truncations
 	d.mu.Unlock()
@@ -181,6 +149,3 @@ func (l *Log) flushRecovered() error {
 	}
 	return l.Flush()
 }
-
-// releaseWAL must succeed before the log's segments change other than by an append (see wal.WAL.Release).
-func (l *Log) releaseWAL() error { return l.options.WAL.Release(l.dirName) }

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -28,9 +29,9 @@ func (l *Log) restoreBatches(at kafka.Offset) error {
 		return nil
 	}
 	var history []producer.Entry
-	data, err := logfile.ReadChecked(l.fs(), l.at(logfile.Name(at, logfile.History)), math.MaxInt64)
+	data, err := logfile.ReadChecked(l.dir.FS, l.dir.At(sidecar.ProducerHistory.At(at)), math.MaxInt64)
 	if err == nil {
-		history, err = l.derived.manifest.ParseHistory(at, data)
+		history, err = l.dir.manifest.ParseHistory(at, data)
 	}
 	if errors.Is(err, errNotExist) || errors.Is(err, producer.ErrCorrupt) {
 		history, err = l.scanBatches(at)

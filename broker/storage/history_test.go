@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -56,7 +57,7 @@ func mustSucceed(t *testing.T, errs ...error) {
 
 func TestRetriesAreRecognizedAfterASnapshotIsLoaded(t *testing.T) {
 	restart := func(t *testing.T, l *Log, o Options, whileStopped func(history string) error) *Log {
-		mustSucceed(t, l.Close(), whileStopped(l.at(logfile.Name(l.LogEnd(), logfile.History))))
+		mustSucceed(t, l.Close(), whileStopped(l.dir.At(logfile.Name(l.LogEnd(), sidecar.ProducerHistory.Suffix()))))
 		o.Clean = true
 		return mustOpen(t, o)
 	}
@@ -68,10 +69,10 @@ func TestRetriesAreRecognizedAfterASnapshotIsLoaded(t *testing.T) {
 		"snapshot of Apache Kafka or an earlier release": func(t *testing.T, l *Log, o Options) *Log {
 			mustSucceed(t, l.Roll(testNow))
 			appendN(t, l, 10, 1, 5000, 0)
-			return restart(t, l, o, l.fs().Remove)
+			return restart(t, l, o, l.dir.FS.Remove)
 		},
 		"torn history file": func(t *testing.T, l *Log, o Options) *Log {
-			return restart(t, l, o, func(path string) error { return vfs.Replace(l.fs(), path, []byte("torn")) })
+			return restart(t, l, o, func(path string) error { return vfs.Replace(l.dir.FS, path, []byte("torn")) })
 		},
 		"kill after a segment roll": func(t *testing.T, l *Log, o Options) *Log {
 			mustSucceed(t, l.Roll(testNow), l.Flush())
@@ -100,12 +101,12 @@ func TestHistoryFilesAreRemovedWithTheirSnapshots(t *testing.T) {
 	appendPipeline(t, l)
 	mustSucceed(t, l.Roll(testNow), l.TruncateTo(4))
 	check := func(when string) {
-		if names := storagetest.ListAll(t, l.fs(), o.Dir); storagetest.CountSuffix(names, logfile.History) > 0 {
+		if names := storagetest.ListAll(t, l.dir.FS, o.Dir); storagetest.CountSuffix(names, sidecar.ProducerHistory.Suffix()) > 0 {
 			t.Fatalf("%s: %s", when, strings.Join(names, " "))
 		}
 	}
 	check("after a truncation")
-	mustSucceed(t, l.Close(), l.fs().Remove(l.at(logfile.Name(4, logfile.Snapshot))))
+	mustSucceed(t, l.Close(), l.dir.FS.Remove(l.dir.At(logfile.Name(4, logfile.Snapshot))))
 	l = mustOpen(t, o)
 	check("after another implementation removed the snapshot")
 }

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -103,9 +104,7 @@ type Options struct {
 // fsyncs.
 type Log struct {
 	options Options
-	files   *Files
-	dir     string
-	dirName string // the last element of dir
+	dir     *partitionDir
 	logger  *slog.Logger
 
 	config  atomic.Pointer[settings]
@@ -142,19 +141,13 @@ type Log struct {
 
 	// appending serializes all modifications of the log.
 	appending sync.Mutex
-	// appendOperation tracks the append in progress, if any, for stall detection.
-	appendOperation diskspace.Operation
-	uncreated       bool           // the log's directory does not exist yet
-	newDir          bool           // the directory or its partition.metadata may not be fsynced
-	idSynced        bool           // persistTopicID has fsynced partition.metadata, so Flush need not
-	unflushed       int64          // number of records since a Flush was last started or due
-	newFiles        bool           // the directory has entries that are not fsynced
-	rolled          bool           // a segment was sealed since the last Flush
-	snapshots       []kafka.Offset // offsets of the producer snapshots, ascending
-	// rollMarkers holds the offsets of the roll markers that no Flush has taken over, ascending.
-	rollMarkers []kafka.Offset
-	// corruptMarkers holds the offsets of the corruption markers.
-	corruptMarkers []kafka.Offset
+	unflushed int64          // number of records since a Flush was last started or due
+	rolled    bool           // a segment was sealed since the last Flush
+	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
+	// rollMarkers holds the roll markers that no Flush has taken over.
+	rollMarkers sidecar.Markers
+	// corruptMarkers has a marker for the first offset of each corrupt range.
+	corruptMarkers sidecar.Markers
 	// truncating is true while the active segment has batches beyond the log end offset.
 	truncating bool
 
@@ -181,7 +174,7 @@ type Log struct {
 	flushing      sync.Mutex
 	recoveryPoint atomic.Int64
 	due           dueFlush
-	truncation    atomic.Pointer[truncationMarker] // not nil while the marker file may exist
+	truncation    truncationMarker
 }
 
 const noUnstable = int64(1<<63 - 1)
@@ -193,7 +186,7 @@ func (l *Log) Partition() kafka.TopicPartition { return l.options.Partition }
 func (l *Log) TopicID() kafka.TopicID { return l.options.TopicID }
 
 // Dir returns the path of the partition directory.
-func (l *Log) Dir() string { return l.dir }
+func (l *Log) Dir() string { return l.dir.Path }
 
 // LogStart returns the log start offset, which is the first offset of the partition. See also LocalStart.
 func (l *Log) LogStart() kafka.Offset { return kafka.Offset(l.start.Load()) }
@@ -293,7 +286,7 @@ func (l *Log) check() error {
 		return errcode.New(errcode.NotLeaderOrFollower, "log %s is closed", l.options.Partition)
 	}
 	if err := l.failure.Load(); err != nil {
-		return errcode.New(errcode.KafkaStorageError, "log %s in %s is offline", l.options.Partition, l.dir)
+		return errcode.New(errcode.KafkaStorageError, "log %s in %s is offline", l.options.Partition, l.dir.Path)
 	}
 	return nil
 }
@@ -317,15 +310,10 @@ func (l *Log) fail(cause error) error {
 		if vfs.Exhausted(cause) && l.options.Failed != nil {
 			level = slog.LevelDebug // The owner logs one message for all affected logs.
 		}
-		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir, "error", cause)
+		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir.Path, "error", cause)
 		if l.options.Failed != nil {
 			l.options.Failed(l, cause)
 		}
 	}
 	return l.check()
 }
-
-// at returns the path of a file in the partition directory.
-func (l *Log) at(name string) string { return l.fs().PathJoin(l.dir, name) }
-
-func (l *Log) fs() vfs.FS { return l.files.FS() }

@@ -84,7 +84,7 @@ func confirmedAt(nowMs int64) deletion.Permit { return deletion.Permit{NowMs: no
 func removeOld(l *Log) error {
 	paths, err := applyRetention(l, testNow)
 	for _, path := range paths {
-		err = errors.Join(err, l.fs().Remove(path))
+		err = errors.Join(err, l.dir.FS.Remove(path))
 	}
 	return err
 }
@@ -235,7 +235,7 @@ func TestSendsToConnections(t *testing.T) {
 	if got := <-received; !bytes.Equal(got, want) || !bytes.Equal(copied.Bytes(), want) {
 		t.Fatalf("received %d, copied %d of %d bytes", len(got), copied.Len(), len(want))
 	}
-	if open := l.files.Open(); open != 0 {
+	if open := l.dir.files.Open(); open != 0 {
 		t.Fatalf("%d files are open", open)
 	}
 }

@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -15,9 +14,6 @@ import (
 // of an empty file, the start file (docs/internals/formats/partition-directory.md), which also marks the log as tiered if the config is out of date.
 //
 // The start file is durable before the first segment moves past the log start offset, and before leader epochs are removed.
-
-// startSuffix is the suffix of the start file. Apache Kafka and earlier releases remove a file that ends in .deleted, so they cannot leave it stale.
-const startSuffix = ".logstart" + logfile.Deleted
 
 // LocalStart returns the first offset that can be read from this log's segments. The records from LogStart up to it are in remote storage.
 func (l *Log) LocalStart() kafka.Offset { return max(l.LogStart(), l.FirstSegmentBase()) }
@@ -57,11 +53,11 @@ func (l *Log) saveStart(start kafka.Offset) error {
 		return nil
 	case kafka.NoOffset:
 	default:
-		from = logfile.Name(old, startSuffix)
+		from = sidecar.StartFile.At(old)
 	}
-	err := l.renameOrCreate(from, logfile.Name(start, startSuffix))
+	err := l.dir.Rename(from, sidecar.StartFile.At(start))
 	if err == nil {
-		err = vfs.SyncDir(l.fs(), l.dir)
+		err = l.dir.Sync()
 	}
 	if err != nil {
 		return fmt.Errorf("save log start offset %d of %s: %w", start, l.options.Partition, err)
@@ -126,13 +122,13 @@ func (l *Log) hasRemotePrefix(all []*segment) bool {
 
 // findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
 func (l *Log) findStartFile(names []string) error {
-	found := logfile.Offsets(names, startSuffix)
+	found := sidecar.StartFile.Offsets(names)
 	if len(found) == 0 {
 		return nil
 	}
 	l.startFile.Store(int64(found[0]))
 	for _, at := range found[1:] {
-		if err := l.fs().Remove(l.at(logfile.Name(at, startSuffix))); err != nil {
+		if err := l.dir.FS.Remove(l.dir.At(sidecar.StartFile.At(at))); err != nil {
 			return err
 		}
 	}

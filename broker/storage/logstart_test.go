@@ -6,13 +6,14 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
 
 // asApacheKafka removes the files that Apache Kafka does not write.
-func (x *tiered) asApacheKafka() { x.remove(logfile.Deleted, logfile.History) }
+func (x *tiered) asApacheKafka() { x.remove(logfile.Deleted, sidecar.ProducerHistory.Suffix()) }
 
 func (x *tiered) useOldImage(c LogConfig) {
 	x.o.Config, x.o.ConfirmUntiered = c, func() bool { return false }
@@ -26,7 +27,7 @@ func TestReopeningRetainsLogStart(t *testing.T) {
 	for name, change := range map[string]func(*tiered){
 		"no checkpoints":           func(x *tiered) { x.o.RecoveryPoint = 0 },
 		"stale checkpoint":         func(x *tiered) { x.o.LogStart = 20 },
-		"start file lost":          func(x *tiered) { x.remove(startSuffix); x.o.HasLogStart = true },
+		"start file lost":          func(x *tiered) { x.remove(sidecar.StartFile.Suffix()); x.o.HasLogStart = true },
 		"image before tiering":     func(x *tiered) { x.useOldImage(onTieringBroker("retention.ms", "0")) },
 		"image of a compacted log": func(x *tiered) { x.useOldImage(onTieringBroker("cleanup.policy", "compact")) },
 		"image after disabling":    func(x *tiered) { x.useOldImage(disabledConfig()) },
@@ -134,7 +135,7 @@ func TestLostStateOfRemoteRecords(t *testing.T) {
 func TestCorruptFirstSegmentRetainsLogStart(t *testing.T) {
 	x := newTail(t)
 	x.stop(false)
-	storagetest.Overwrite(t, x.mem, x.at(logfile.Name(20, logfile.Log)), 100, 0xff)
+	storagetest.Overwrite(t, x.mem, x.dir.At(logfile.Name(20, logfile.Log)), 100, 0xff)
 	x.o.RecoveryPoint = 0
 	x.open()
 	x.wantStarts(0, 20)

@@ -120,7 +120,7 @@ func (l *Log) MarkGap(at kafka.Offset) error {
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
 	l.list.lowerGap(at)
-	return l.replaceList()
+	return l.list.replace()
 }
 
 // AcceptGap durably makes the records that remain the partition's history. A replica calls it when it becomes leader.
@@ -128,7 +128,7 @@ func (l *Log) AcceptGap() error {
 	l.list.mu.Lock()
 	defer l.list.mu.Unlock()
 	l.list.gap, l.list.hasGap = 0, false
-	return l.replaceList()
+	return l.list.replace()
 }
 
 // IntactEnd returns the end of the log's intact prefix and the latest leader epochs that start in that prefix. Elections
@@ -187,4 +187,16 @@ func containsHeader(data, base []byte) bool {
 			return true
 		}
 	}
+}
+
+// relist makes the segment list match a log that was just loaded.
+func (l *Log) relist() error {
+	all := *l.segments.Load()
+	var bases []kafka.Offset
+	for i, s := range all {
+		if s.size.Load() > 0 || s.corrupt() || i == len(all)-1 && !l.fresh() {
+			bases = append(bases, s.base)
+		}
+	}
+	return l.list.reset(bases, l.rollMarkers.Len() > 0)
 }

@@ -18,7 +18,6 @@ import (
 
 // derivedFiles is the state that a log needs to verify and rebuild its derived files.
 type derivedFiles struct {
-	manifest *manifest.Manifest
 	// inherited is true if Open found no manifest, as after Apache Kafka or an earlier release.
 	inherited bool
 	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
@@ -33,10 +32,10 @@ type derivedFiles struct {
 
 // loadManifest reads the manifest of a log that is being opened.
 func (l *Log) loadManifest(names []string) (err error) {
-	if l.derived.manifest, err = manifest.Read(l.fs(), l.dir, names); err != nil {
+	if l.dir.manifest, err = manifest.Read(l.dir.FS, l.dir.Path, names); err != nil {
 		return err
 	}
-	m := l.derived.manifest
+	m := l.dir.manifest
 	l.derived.inherited = !m.StartAt(l.options.NowMs)
 	if id, ok := m.TopicID(); ok && id == l.TopicID() {
 		_, err = l.checkTopicID()
@@ -61,7 +60,7 @@ func unlessExhausted(err error) error {
 func (l *Log) expectIndexes(all []*segment, exists map[string]bool) error {
 	for _, s := range all {
 		has := func(suffix string) bool { return exists[logfile.Name(s.base, suffix)] }
-		switch e, ok := l.derived.manifest.Segment(s.base); {
+		switch e, ok := l.dir.manifest.Segment(s.base); {
 		case ok && (e.Sealed || e.Size == s.size.Load()):
 			s.recorded = &e
 			s.aborted.Expect(e.Aborted)
@@ -72,7 +71,7 @@ func (l *Log) expectIndexes(all []*segment, exists map[string]bool) error {
 		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
 			s.aborted.Expect(index.NoSum)
 			if l.wasFlushed(s.base) { // After a crash, the rebuilt indexes must not make the segment look inherited and complete.
-				if err := unlessExhausted(l.derived.manifest.Create()); err != nil {
+				if err := unlessExhausted(l.dir.manifest.Create()); err != nil {
 					return err
 				}
 			}
@@ -100,7 +99,7 @@ func (s *segment) expect(e manifest.Segment) {
 
 // reconcileManifest makes the manifest match a log that was just loaded.
 func (l *Log) reconcileManifest() error {
-	m, all, outdated := l.derived.manifest, *l.segments.Load(), false
+	m, all, outdated := l.dir.manifest, *l.segments.Load(), false
 	for _, name := range m.Names() {
 		base, suffix, _ := logfile.Parse(name)
 		if i := floor(all, base); suffix == logfile.Log {
@@ -127,7 +126,7 @@ func (l *Log) reconcileManifest() error {
 // saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. l.flushing and l.appending
 // must be held.
 func (l *Log) saveManifest(closed bool) error {
-	m, list := l.derived.manifest, l.segments.Load()
+	m, list := l.dir.manifest, l.segments.Load()
 	if l.fresh() {
 		return nil
 	}
@@ -181,17 +180,17 @@ func (l *Log) updateManifest() error {
 
 // syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. l.flushing must be held.
 func (l *Log) syncManifest() error {
-	if !l.derived.unsynced && !l.derived.manifest.Incomplete() || l.check() != nil {
+	if !l.derived.unsynced && !l.dir.manifest.Incomplete() || l.check() != nil {
 		return nil
 	}
-	err := l.due.synced(l.derived.manifest.Sync())
+	err := l.dir.manifest.Sync()
 	l.derived.unsynced = err != nil
 	return unlessExhausted(err)
 }
 
 // unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. l.flushing must be held until then.
 func (l *Log) unrecord(segments []*segment) error {
-	m := l.derived.manifest
+	m := l.dir.manifest
 	for _, s := range segments {
 		s.recorded = nil
 		m.Delete(logfile.Name(s.base, logfile.Log))
@@ -218,13 +217,13 @@ func (l *Log) unrecordFrom(to kafka.Offset) error {
 
 // closedWithoutProducers reports whether a cleanly closed log that has no producer snapshot needed none. Every roll writes one.
 func (l *Log) closedWithoutProducers(end kafka.Offset) bool {
-	closed, ok := l.derived.manifest.Closed(end)
+	closed, ok := l.dir.manifest.Closed(end)
 	return ok && !closed.HasSnapshot || l.derived.inherited && l.SegmentCount() == 1
 }
 
 // ClosedHighWatermark returns the high watermark at the clean shutdown of a log that was just opened, or NoOffset if it is unknown.
 func (l *Log) ClosedHighWatermark() kafka.Offset {
-	if closed, ok := l.derived.manifest.Closed(l.LogEnd()); ok && l.options.Clean {
+	if closed, ok := l.dir.manifest.Closed(l.LogEnd()); ok && l.options.Clean {
 		return closed.HighWatermark
 	}
 	return kafka.NoOffset

@@ -1,13 +1,12 @@
 package storage
 
 import (
-	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
-// mirroredMarker is the name of an empty file in a log that may have the producer IDs of another cluster. If the metadata is lost, it is the only sign that
-// the topic needs a producer reset when it is adopted.
-const mirroredMarker = "kvorum-mirrored"
+// A log that may have the producer IDs of another cluster has a sidecar.MirrorMarker. If the metadata is lost, that file is the only sign that the topic
+// needs a producer reset when it is adopted.
 
 // markMirrored creates the marker when a log with records enters a leader epoch, if it needs one. A topic becomes a mirror topic only with a new epoch.
 // The marker is durable after the next Flush. l.appending must be held.
@@ -25,12 +24,12 @@ func (l *Log) markMirrored(epoch kafka.LeaderEpoch) error {
 }
 
 func (l *Log) createMirroredMarker() error {
-	if _, err := l.fs().Stat(l.at(mirroredMarker)); err == nil {
+	if _, err := l.dir.FS.Stat(l.dir.At(sidecar.MirrorMarker.Name)); err == nil {
 		return nil
 	}
-	if err := l.persistTopicID(); err != nil {
+	if err := l.dir.persistTopicID(); err != nil {
 		return err
 	}
-	l.newFiles = true
-	return logfile.Write(l.fs(), l.at(mirroredMarker), nil)
+	l.dir.newFiles = true
+	return l.dir.Create(sidecar.MirrorMarker.Name)
 }

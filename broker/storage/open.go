@@ -3,14 +3,13 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"sort"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
@@ -19,7 +18,7 @@ import (
 // segments do not prevent that (see Corruptions). A directory must not be opened twice at the same time.
 func Open(o Options) (*Log, error) {
 	l := newLog(o)
-	err := l.releaseWAL() // Recovery may truncate a log that this process has written to before.
+	err := l.dir.releaseWAL() // Recovery may truncate a log that this process has written to before.
 	if err == nil {
 		err = l.load()
 	}
@@ -63,12 +62,10 @@ func Open(o Options) (*Log, error) {
 }
 
 func newLog(o Options) *Log {
-	l := &Log{options: o, files: o.Files, dir: o.Dir, dirName: o.Files.FS().PathBase(o.Dir), logger: o.Logger}
-	if l.logger == nil {
-		l.logger = slog.New(slog.DiscardHandler)
-	}
-	l.derived.manifest = manifest.New(l.fs(), l.dir)
-	l.derived.manifest.StartAt(o.NowMs)
+	dir := newPartitionDir(o)
+	l := &Log{options: o, dir: dir, logger: dir.logger}
+	l.list.dir, l.truncation.dir = dir, dir
+	l.rollMarkers, l.corruptMarkers = dir.Markers(sidecar.RollMarker, nil), dir.Markers(sidecar.CorruptionMarker, nil)
 	l.startFile.Store(int64(kafka.NoOffset))
 	l.deletions.state.Store(new(deletion.State))
 	l.due.from.Store(noneDue)
@@ -82,10 +79,10 @@ func newLog(o Options) *Log {
 	return l
 }
 
-// NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see createDir).
+// NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see dir.go).
 func NewEmpty(o Options) *Log {
 	l := newLog(o)
-	l.epochs, l.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
+	l.epochs, l.dir.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
 	end := l.initEmptyAt(o.LogStart)
 	if err := l.initOffsets(end); err != nil {
 		panic(fmt.Sprintf("storage: initialize log %s: %v", o.Partition, err))
@@ -95,8 +92,8 @@ func NewEmpty(o Options) *Log {
 
 // initEmptyAt gives the log its first segment, which has no file until the first append.
 func (l *Log) initEmptyAt(base kafka.Offset) kafka.Offset {
-	l.newDir = true
-	l.segments.Store(&[]*segment{freshSegment(l.files, l.dir, base, l.options.NowMs, l.prepare)})
+	l.dir.newDir = true
+	l.segments.Store(&[]*segment{freshSegment(l.dir, base, l.options.NowMs, l.prepare)})
 	l.producers.Clear(base)
 	return base
 }
@@ -106,11 +103,11 @@ func (l *Log) load() error {
 	if err != nil {
 		return err
 	}
-	l.corruptMarkers = logfile.Offsets(names, corruptSuffix)
+	l.corruptMarkers = l.dir.Markers(sidecar.CorruptionMarker, names)
 	if err := l.loadManifest(names); err != nil {
 		return err
 	}
-	if l.epochs, err = checkpoint.LoadEpochs(l.fs(), l.dir, l.derived.manifest); err != nil {
+	if l.epochs, err = checkpoint.LoadEpochs(l.dir.FS, l.dir.Path, l.dir.manifest); err != nil {
 		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err
 		}
@@ -119,7 +116,7 @@ func (l *Log) load() error {
 	} else {
 		l.epochSum = sumOf(l.epochs)
 	}
-	if len(l.corruptMarkers) == 0 {
+	if l.corruptMarkers.Len() == 0 {
 		l.confirmedEpochs = l.epochs.All()
 	}
 	all, err := l.openSegments(names)
@@ -129,7 +126,7 @@ func (l *Log) load() error {
 	if err := l.loadDeletions(names, all); err != nil {
 		return err
 	}
-	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), logfile.Offsets(names, rollMarkerSuffix)
+	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), l.dir.Markers(sidecar.RollMarker, names)
 	if all, err = l.restoreMissing(all); err != nil {
 		return err
 	}
@@ -144,7 +141,7 @@ func (l *Log) load() error {
 		}
 		lacksEpochs = lacksEpochs || damaged
 	}
-	if err := l.loadTruncationMarker(names); err != nil {
+	if err := l.truncation.load(names); err != nil {
 		return err
 	}
 	end, err := l.findLog(all, names)
@@ -174,7 +171,7 @@ func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 		}
 		return l.initEmptyAt(l.options.LogStart), nil
 	}
-	l.newDir = !l.options.Clean
+	l.dir.newDir = !l.options.Clean
 	l.segments.Store(&all)
 	if err := l.completeIndexes(all, names); err != nil {
 		return 0, err
@@ -206,7 +203,7 @@ func (l *Log) completeIndexes(all []*segment, names []string) error {
 			continue
 		}
 		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
-		l.countRebuild()
+		l.dir.countRebuild()
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return err
 		}
@@ -250,8 +247,8 @@ func (l *Log) openSegments(names []string) ([]*segment, error) {
 		if !ok || suffix != logfile.Log {
 			continue
 		}
-		s := newSegment(l.files, l.dir, base, "", l.options.NowMs)
-		info, err := l.fs().Stat(s.log.Name())
+		s := newSegment(l.dir, base, "", l.options.NowMs)
+		info, err := l.dir.FS.Stat(s.log.Name())
 		if err != nil {
 			return nil, err
 		}

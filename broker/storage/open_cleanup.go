@@ -9,9 +9,8 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // completeInterruptedOps completes the file operations that a crash interrupted, and returns the remaining file names
@@ -19,7 +18,7 @@ import (
 // output of finished compactions. After an unclean shutdown it always fsyncs the directory, because a killed process may have removed or renamed a file
 // without making that durable.
 func (l *Log) completeInterruptedOps() ([]string, error) {
-	names, err := l.fs().List(l.dir)
+	names, err := l.dir.FS.List(l.dir.Path)
 	if err != nil {
 		return nil, err
 	}
@@ -31,7 +30,7 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.readList(names); err != nil {
+	if err := l.list.read(names); err != nil {
 		return nil, err
 	}
 	if len(swaps) > 0 {
@@ -40,17 +39,17 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 			return nil, err
 		}
 	}
-	if names, err = l.fs().List(l.dir); err != nil {
+	if names, err = l.dir.FS.List(l.dir.Path); err != nil {
 		return nil, err
 	}
 	orphans, err := l.removeOrphans(names)
 	if err != nil || !changed && !orphans && l.options.Clean {
 		return names, err
 	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.dir.Sync(); err != nil {
 		return nil, err
 	}
-	return l.fs().List(l.dir)
+	return l.dir.FS.List(l.dir.Path)
 }
 
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
@@ -70,7 +69,7 @@ func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err erro
 		}
 		unfinished, err := l.isUnfinishedSwap(base, cleaned, logs)
 		if unfinished {
-			err = l.fs().Remove(l.at(name))
+			err = l.dir.FS.Remove(l.dir.At(name))
 		} else {
 			finished = append(finished, name)
 		}
@@ -81,7 +80,7 @@ func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err erro
 	if len(cleaned) == 0 {
 		return finished, nil
 	}
-	return finished, vfs.SyncDir(l.fs(), l.dir)
+	return finished, l.dir.Sync()
 }
 
 // isUnfinishedSwap reports whether the .swap files at a base offset belong to a rewrite that still has .cleaned files. cleaned lists the base offsets of
@@ -110,18 +109,29 @@ func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) 
 func (l *Log) removeTempFiles(names []string) (kept []string, changed bool, err error) {
 	for _, name := range names {
 		_, suffix, ok := logfile.Parse(name)
-		_, holdsDeletions := parseDeletionsName(name)
-		switch {
-		case holdsDeletions, name == segmentListFile && l.options.Lost != nil, ok && (suffix == startSuffix || suffix == rollMarkerSuffix || suffix == corruptSuffix):
-		case suffix == manifest.Suffix:
-		case strings.HasSuffix(name, logfile.Temporary), ok && (strings.HasSuffix(suffix, logfile.Deleted) || strings.HasSuffix(suffix, logfile.Cleaned)):
+		if strings.HasSuffix(name, logfile.Temporary) ||
+			ok && (strings.HasSuffix(suffix, logfile.Cleaned) || strings.HasSuffix(suffix, logfile.Deleted) && !l.uses(name)) {
 			changed = true
-			err = errors.Join(err, l.fs().Remove(l.at(name)))
+			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
 			continue
 		}
 		kept = append(kept, name)
 	}
 	return kept, changed, err
+}
+
+// uses reports whether a file that ends in .deleted belongs to the log's state.
+func (l *Log) uses(name string) bool {
+	switch sidecar.Find(name) {
+	case nil, sidecar.PatchSpool:
+		return false
+	case sidecar.SegmentList: // A list that the log does not maintain would become stale.
+		return l.options.Lost != nil
+	case sidecar.DeletionState:
+		_, intact := parseDeletionsName(name)
+		return intact
+	}
+	return true
 }
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
@@ -142,7 +152,7 @@ func (l *Log) finishSwap(swaps []string) error {
 		}
 		first, end = min(first, base), max(end, next)
 	}
-	names, err := l.fs().List(l.dir)
+	names, err := l.dir.FS.List(l.dir.Path)
 	if err != nil {
 		return err
 	}
@@ -151,14 +161,14 @@ func (l *Log) finishSwap(swaps []string) error {
 		if !ok || base < first || base >= end || !segmentFile(suffix) {
 			continue
 		}
-		if err := l.fs().Remove(l.at(name)); err != nil {
+		if err := l.dir.FS.Remove(l.dir.At(name)); err != nil {
 			return err
 		}
 	}
 	// After a crash, this function again removes every segment file in the range of the remaining .log.swap files. In ascending order, the only renamed file in
 	// that range is an offset index, which is rebuilt.
 	for _, name := range slices.Sorted(slices.Values(swaps)) {
-		if err := l.fs().Rename(l.at(name), l.at(strings.TrimSuffix(name, logfile.Swap))); err != nil {
+		if err := l.dir.FS.Rename(l.dir.At(name), l.dir.At(strings.TrimSuffix(name, logfile.Swap))); err != nil {
 			return err
 		}
 	}
@@ -167,7 +177,7 @@ func (l *Log) finishSwap(swaps []string) error {
 
 // eachHeader calls visit for each batch of a segment file. It returns an error at the first invalid header.
 func (l *Log) eachHeader(name string, visit func(batchscan.Header)) error {
-	f, err := l.fs().Open(l.at(name))
+	f, err := l.dir.FS.Open(l.dir.At(name))
 	if err != nil {
 		return err
 	}
@@ -176,7 +186,7 @@ func (l *Log) eachHeader(name string, visit func(batchscan.Header)) error {
 	if err != nil {
 		return err
 	}
-	w := batchscan.Headers(f, l.at(name))
+	w := batchscan.Headers(f, l.dir.At(name))
 	defer w.Release()
 	for position := int64(0); position < info.Size(); {
 		h, err := w.Next(position, info.Size())
@@ -205,13 +215,14 @@ func (l *Log) removeOrphans(names []string) (changed bool, err error) {
 	}
 	logs := logfile.Offsets(names, logfile.Log)
 	for _, name := range names {
-		base, suffix, _ := logfile.Parse(name)
+		base, suffix, ok := logfile.Parse(name)
 		if _, listed := slices.BinarySearch(l.list.bases, base); listed && suffix == logfile.TxnIndex && len(logs) > 0 && base < logs[len(logs)-1] {
 			continue // If the segment is missing and cannot be repaired, only this file has the outcome of its transactions.
 		}
-		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] || suffix == logfile.History && !exists[logfile.Name(base, logfile.Snapshot)] {
+		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] ||
+			ok && sidecar.ProducerHistory.Matches(name) && !exists[logfile.Name(base, logfile.Snapshot)] {
 			changed = true
-			err = errors.Join(err, l.fs().Remove(l.at(name)))
+			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
 		}
 	}
 	return changed, err

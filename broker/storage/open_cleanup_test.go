@@ -42,12 +42,12 @@ func TestCorruptEndOfASwapRemovesNoOtherSegment(t *testing.T) {
 	for bit := 2; bit < 63; bit++ {
 		fs := pebble.NewMem()
 		l := fiveSegments(t, fs)
-		first, err1 := logfile.Read(fs, l.at(logfile.Name(0, logfile.Log)))
-		second, err2 := logfile.Read(fs, l.at(logfile.Name(2, logfile.Log)))
+		first, err1 := logfile.Read(fs, l.dir.At(logfile.Name(0, logfile.Log)))
+		second, err2 := logfile.Read(fs, l.dir.At(logfile.Name(2, logfile.Log)))
 		second[len(second)/2+7-bit/8] ^= 1 << (bit % 8)
 		group := (*l.segments.Load())[:2]
-		must(t, errors.Join(err1, err2, l.Close(), l.unlist(group[1:]), l.unrecord(group)))
-		must(t, logfile.Write(fs, l.at(logfile.Name(0, logfile.Log+logfile.Swap)), append(first, second...)))
+		must(t, errors.Join(err1, err2, l.Close(), l.list.remove(group[1:], false), l.unrecord(group)))
+		must(t, logfile.Write(fs, l.dir.At(logfile.Name(0, logfile.Log+logfile.Swap)), append(first, second...)))
 		l = recovered(t, l)
 		var bases []kafka.Offset
 		for _, s := range *l.segments.Load() {
@@ -79,8 +79,8 @@ func TestSwapIsFinishedAfterAnUnreadableSegment(t *testing.T) {
 	t.Parallel()
 	fs := badSegmentFS{pebble.NewMem(), new(atomic.Int64)}
 	l := fiveSegments(t, fs)
-	second := l.at(logfile.Name(2, logfile.Log))
-	must(t, errors.Join(l.Close(), fs.Rename(second, second+logfile.Swap), logfile.Write(fs, l.at(logfile.Name(0, logfile.Log+logfile.Cleaned)), nil)))
+	second := l.dir.At(logfile.Name(2, logfile.Log))
+	must(t, errors.Join(l.Close(), fs.Rename(second, second+logfile.Swap), logfile.Write(fs, l.dir.At(logfile.Name(0, logfile.Log+logfile.Cleaned)), nil)))
 	fs.at.Store(1)
 	l = recovered(t, l)
 	fs.at.Store(0)

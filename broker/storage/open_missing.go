@@ -31,8 +31,8 @@ func (l *Log) restoreMissing(all []*segment) ([]*segment, error) {
 		if exists {
 			continue
 		}
-		s := newSegment(l.files, l.dir, base, "", o.NowMs)
-		if err := errors.Join(logfile.Write(l.fs(), s.log.Name(), nil), l.syncNames()); err != nil {
+		s := newSegment(l.dir, base, "", o.NowMs)
+		if err := errors.Join(logfile.Write(l.dir.FS, s.log.Name(), nil), l.dir.Sync()); err != nil {
 			return nil, err
 		}
 		s.modified = all[i+1].modified
@@ -45,7 +45,7 @@ func (l *Log) restoreMissing(all []*segment) ([]*segment, error) {
 
 // reaches reports whether a segment has a batch at or after an offset. A segment that is listed there was then merged into it, and the list is an older copy.
 func (l *Log) reaches(s *segment, at kafka.Offset) bool {
-	probe := newSegment(l.files, l.dir, s.base, "", 0) // The indexes of s must not be loaded before they have their checksums.
+	probe := newSegment(l.dir, s.base, "", 0) // The indexes of s must not be loaded before they have their checksums.
 	probe.size.Store(s.size.Load())
 	probe.offsets.MarkEmpty()
 	_, found, _ := probe.find(at)
@@ -57,7 +57,7 @@ func (l *Log) reaches(s *segment, at kafka.Offset) bool {
 // precede any replay. The segments from index scanned on may be torn, and recovery examines their markers.
 func (l *Log) findShortSegments(all []*segment, scanned int) error {
 	for i, s := range all[:len(all)-1] {
-		for _, at := range slices.Clone(l.corruptMarkers) {
+		for _, at := range l.corruptMarkers.All() {
 			if floor(all, at) == i && (i < scanned || s.size.Load() == 0) {
 				if err := l.restoreCorruption(s, at); err != nil {
 					return err

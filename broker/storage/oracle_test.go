@@ -307,7 +307,7 @@ func (x *machine) CloseAndOpen(t *rapid.T) {
 	if err := x.l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if n := x.l.files.Open(); n != 0 {
+	if n := x.l.dir.files.Open(); n != 0 {
 		t.Fatalf("%d files are open after Close", n)
 	}
 	x.m.flushed = x.m.end

@@ -12,8 +12,8 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -65,7 +65,7 @@ func (l *Log) BeginRepair(ctx context.Context, base kafka.Offset, nowMs int64) (
 	if i == len(all)-1 && l.LogEnd() > base {
 		return nil, fmt.Errorf("roll the corrupt segment %s: %w", s.log.Name(), ErrNoSpace)
 	}
-	r := &SegmentRepair{l: l, spool: l.files.File(l.at(logfile.Name(base, ".patch"+logfile.Deleted)))}
+	r := &SegmentRepair{l: l, spool: l.dir.file(sidecar.PatchSpool.At(base))}
 	err := r.survey(ctx, s)
 	if err != nil {
 		r.Close()
@@ -241,9 +241,9 @@ func (p *Patch) Remains() (Tail, error) {
 	l, file := p.repair.l, p.repair.old.log
 	t := Tail{
 		Partition: p.Partition, TopicID: l.TopicID(), Start: p.From, End: p.To, HighWatermark: l.HighWatermark(),
-		logDir: l.fs().PathDir(l.dir), disk: l.options.Disk,
+		logDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
 	}
-	info, err := l.fs().Stat(file.Name())
+	info, err := l.dir.FS.Stat(file.Name())
 	if errors.Is(err, errNotExist) {
 		return t, nil
 	}
@@ -290,7 +290,7 @@ func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
 // Close removes the batches of the patches.
 func (r *SegmentRepair) Close() {
 	_ = r.spool.Invalidate()
-	_ = r.l.fs().Remove(r.spool.Name()) // The file may not exist, and the next Open removes a leftover.
+	_ = r.l.dir.FS.Remove(r.spool.Name()) // The file may not exist, and the next Open removes a leftover.
 }
 
 // Progressed reports whether Commit would repair anything.

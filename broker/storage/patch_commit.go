@@ -30,7 +30,7 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 	if err := r.revealEpochs(); err != nil {
 		return err
 	}
-	s, err := createSegment(l.files, l.dir, r.old.base, logfile.Cleaned, nowMs)
+	s, err := createSegment(l.dir, r.old.base, logfile.Cleaned, nowMs)
 	if err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	l, old := r.l, r.old.segment
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
-	if err := l.releaseWAL(); err != nil {
+	if err := l.dir.releaseWAL(); err != nil {
 		return err
 	}
 	l.appending.Lock()
@@ -157,7 +157,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 		err = errors.Join(err, l.setPurge(l.deletionState().Purge.Complete(purgedEnd, l.purgeSalt(nowMs))))
 	}
 	if s.size.Load() == 0 {
-		err = errors.Join(err, l.unlist([]*segment{old}))
+		err = errors.Join(err, l.list.remove([]*segment{old}, false))
 	}
 	if err != nil && !vfs.SyncFailed(err) {
 		return err
@@ -183,7 +183,7 @@ func (r *SegmentRepair) replace(s *segment) error {
 	err := old.log.Invalidate()
 	for _, h := range []*filecache.File{old.offsets.File(), old.times.File()} {
 		err = errors.Join(err, h.Invalidate())
-		if failure := l.fs().Remove(h.Name()); !errors.Is(failure, errNotExist) {
+		if failure := l.dir.FS.Remove(h.Name()); !errors.Is(failure, errNotExist) {
 			err = errors.Join(err, failure)
 		}
 	}
@@ -194,7 +194,7 @@ func (r *SegmentRepair) replace(s *segment) error {
 			}
 		}
 		if err == nil {
-			err = l.syncNames()
+			err = l.dir.Sync()
 		}
 	}
 	if err == nil && old.foreign.Load() {

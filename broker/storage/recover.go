@@ -50,7 +50,7 @@ func (l *Log) recover(all []*segment, closed bool) (kafka.Offset, error) {
 		return 0, err
 	}
 	l.segments.Store(&all)
-	l.newFiles = true
+	l.dir.newFiles = true
 	if err := l.dropSnapshotsDurably(r.end + 1); err != nil || l.producersKnown() {
 		return r.end, err
 	}
@@ -78,10 +78,9 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	if err != nil && (FaultOf(err) != CorruptionFault || errors.Is(err, batchscan.ErrLegacy)) {
 		return 0, err
 	}
-	if _, closed := l.derived.manifest.Closed(end); err != nil || s.corrupt() || !closed && end != o.RecoveryPoint && s.size.Load() > 0 {
+	if _, closed := l.dir.manifest.Closed(end); err != nil || s.corrupt() || !closed && end != o.RecoveryPoint && s.size.Load() > 0 {
 		if errors.Is(err, index.ErrCorrupt) {
-			l.logger.Warn("rebuilding corrupt index", "partition", o.Partition.String(), "file", s.log.Name(), "error", err)
-			l.countRebuild()
+			l.dir.logIndexRebuild(s.log.Name(), err)
 		}
 		s.damage.Store(nil)
 		// A clean shutdown flushes everything, and takes the last snapshot at the log end offset.

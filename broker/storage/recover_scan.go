@@ -73,7 +73,7 @@ func (r *recovery) step() error {
 	if err != nil && planted.Is(planted.TrustTail) {
 		h, err = r.w.Scanner().NextInOrder(at, r.w.Size, r.w.Size)
 	}
-	if r.w.Cursor = at; r.end >= l.options.RecoveryPoint && h.Size > 0 && l.wasTruncated(h.Base, h.Epoch) {
+	if r.w.Cursor = at; r.end >= l.options.RecoveryPoint && h.Size > 0 && l.truncation.identifies(h.Base, h.Epoch) {
 		return r.cut(r.badBatch("offset %d, which was truncated before the crash", h.Base))
 	}
 	if err == nil {
@@ -158,7 +158,7 @@ func (s *segment) headerAt(position int64) (batchscan.Header, bool) {
 // written reports whether the bytes at the cursor are known to have been intact, so that no crash explains their corruption.
 func (r *recovery) written() bool {
 	o := &r.l.options
-	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || slices.Contains(r.l.corruptMarkers, r.end)
+	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptMarkers.Any(r.end, r.end+1)
 }
 
 // classify decides whether the invalid bytes at the cursor are a torn write, which ends the log, or corruption, which a repair replaces. A torn write must
@@ -203,7 +203,7 @@ func (r *recovery) checkEnd() error {
 
 // isMarkedGap reports whether records are known to be missing between the cursor and an offset.
 func (r *recovery) isMarkedGap(to kafka.Offset) bool {
-	return r.end < to && slices.ContainsFunc(r.l.corruptMarkers, func(at kafka.Offset) bool { return r.end <= at && at < to })
+	return r.l.corruptMarkers.Any(r.end, to)
 }
 
 func (r *recovery) cut(cause error) error {

@@ -70,7 +70,7 @@ func stopAs(t *testing.T, l *Log, how string) Options {
 		succeed(t, l.Flush())
 	}
 	succeed(t, l.Abandon())
-	o.RecoveryPoint, o.Files = l.RecoveryPoint(), NewFiles(l.fs(), 8)
+	o.RecoveryPoint, o.Files = l.RecoveryPoint(), NewFiles(l.dir.FS, 8)
 	return o
 }
 
@@ -124,12 +124,12 @@ func damageBatch(t *testing.T, l *Log, at kafka.Offset, change func([]byte, int6
 	where, err := l.Locate(at)
 	succeed(t, err)
 	return func() {
-		data, err := logfile.Read(l.fs(), where.File)
+		data, err := logfile.Read(l.dir.FS, where.File)
 		if data = change(data, where.Position); data == nil {
-			succeed(t, err, l.fs().Remove(where.File))
+			succeed(t, err, l.dir.FS.Remove(where.File))
 			return
 		}
-		succeed(t, err, logfile.Write(l.fs(), where.File, data))
+		succeed(t, err, logfile.Write(l.dir.FS, where.File, data))
 	}
 }
 
@@ -326,7 +326,7 @@ func TestIndexesOfASegmentThatWasFlushedBeforeItsRollAreDurable(t *testing.T) {
 	followUpTo(t, l, 8)
 	succeed(t, l.Flush(), l.Roll(testNow), l.Flush(), vfs.SyncDir(mem, "/"))
 	for _, suffix := range []string{logfile.Index, logfile.TimeIndex} {
-		if data, err := logfile.Read(mem.CrashClone(pebblevfs.CrashCloneCfg{}), l.at(logfile.Name(0, suffix))); len(data) == 0 {
+		if data, err := logfile.Read(mem.CrashClone(pebblevfs.CrashCloneCfg{}), l.dir.At(logfile.Name(0, suffix))); len(data) == 0 {
 			t.Errorf("the %s file is empty after a power loss: %v", suffix, err)
 		}
 	}

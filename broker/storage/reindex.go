@@ -10,7 +10,6 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -19,8 +18,7 @@ import (
 func (l *Log) reindex(s *segment, cause error) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", cause)
-	l.countRebuild()
+	l.dir.logIndexRebuild(s.log.Name(), cause)
 	return l.rebuildIndexes(s, s.size.Load())
 }
 
@@ -54,8 +52,7 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 func (l *Log) seal(s *segment) error {
 	err := s.seal()
 	if errors.Is(err, index.ErrCorrupt) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
-		l.countRebuild()
+		l.dir.logIndexRebuild(s.log.Name(), err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	return err
@@ -65,8 +62,7 @@ func (l *Log) seal(s *segment) error {
 // must then go to a new segment that the corruption does not affect. hasProducerID is true if the append may complete transactions.
 func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
 	if err := s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
-		l.countRebuild()
+		l.dir.logIndexRebuild(s.log.Name(), err)
 		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
 			return false, err
 		}
@@ -160,14 +156,14 @@ func (s *segment) refreshTime(size int64) error {
 // drop removes the given segments from the end of the log, last one first. Each removal is durable before the next one starts, so that a crash leaves
 // no gap.
 func (l *Log) drop(all []*segment) error {
-	if err := l.unlist(all); err != nil {
+	if err := l.list.remove(all, false); err != nil {
 		return err
 	}
 	for i := len(all) - 1; i >= 0; i-- {
 		if err := all[i].remove(); err != nil {
 			return err
 		}
-		if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+		if err := l.dir.Sync(); err != nil {
 			return err
 		}
 	}

@@ -36,7 +36,7 @@ func (l *Log) unknownRemoteRange(from kafka.Offset) *Corruption {
 	if !l.hasRemoteRecords(from) || len(l.snapshots) > 0 && l.snapshots[0] <= from {
 		return nil
 	}
-	if _, known := l.derived.manifest.OpenTransactions(from); known {
+	if _, known := l.dir.manifest.OpenTransactions(from); known {
 		return nil
 	}
 	l.requestRemoteSnapshot(from)
@@ -67,7 +67,7 @@ func (l *Log) RestoreRemoteSnapshot(remote RemoteRecords) error {
 				return err
 			}
 			l.logger.Info("restored producer snapshot from remote storage", "partition", l.Partition().String(), "offset", int64(first.base))
-			l.countRebuild()
+			l.dir.countRebuild()
 		}
 		for _, s := range *l.segments.Load() {
 			s.aborted.MarkLost(nil)

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
@@ -62,8 +63,8 @@ func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
 		suspended bool
 	}{
 		{nil, false},
-		{[]string{".manifest.deleted"}, false},              // as release 0.9.0 leaves the log
-		{[]string{logfile.Deleted, logfile.History}, false}, // as Apache Kafka leaves the log
+		{[]string{".manifest.deleted"}, false}, // as release 0.9.0 leaves the log
+		{[]string{logfile.Deleted, sidecar.ProducerHistory.Suffix()}, false}, // as Apache Kafka leaves the log
 		{[]string{".manifest.deleted", logfile.Snapshot}, true},
 		{nil, true},
 	} {

@@ -10,7 +10,6 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/internal/vfs"
 )
 
 // ErrInvalidRemoteStart means that RestartFromRemote rejected its input. The log is unchanged.
@@ -162,7 +161,7 @@ func (l *Log) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.createOnlySegment(r.LogStart, r.End); err != nil {
 		return err
 	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.dir.Sync(); err != nil {
 		return err
 	}
 	l.high.Store(int64(r.End))

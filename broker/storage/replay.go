@@ -10,9 +10,9 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -57,7 +57,7 @@ func (l *Log) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	l.producing.Lock()
 	defer l.producing.Unlock()
 	l.producers.Clear(start)
-	if open, ok := l.derived.manifest.OpenTransactions(start); ok && l.MayBeTiered() {
+	if open, ok := l.dir.manifest.OpenTransactions(start); ok && l.MayBeTiered() {
 		l.producers.Load(open, start)
 	}
 	return start, nil
@@ -180,7 +180,7 @@ func (l *Log) dropSnapshots(from kafka.Offset) error {
 	keep := sort.Search(len(l.snapshots), func(i int) bool { return l.snapshots[i] >= from })
 	err := l.removeSnapshots(l.snapshots[keep:])
 	if err == nil && keep < len(l.snapshots) { // Other snapshots may take their names.
-		err = l.derived.manifest.Rewrite()
+		err = l.dir.manifest.Rewrite()
 	}
 	l.snapshots = l.snapshots[:keep:keep]
 	return err
@@ -193,12 +193,12 @@ func (l *Log) dropSnapshotsDurably(from kafka.Offset) error {
 	if err := l.dropSnapshots(from); err != nil || len(l.snapshots) == before {
 		return err
 	}
-	return vfs.SyncDir(l.fs(), l.dir)
+	return l.dir.Sync()
 }
 
 func (l *Log) removeSnapshots(list []kafka.Offset) error {
 	for _, at := range list {
-		l.derived.manifest.DeleteSnapshot(at)
+		l.dir.manifest.DeleteSnapshot(at)
 		if err := l.removeSnapshotFiles(at); err != nil {
 			return err
 		}
@@ -207,10 +207,8 @@ func (l *Log) removeSnapshots(list []kafka.Offset) error {
 }
 
 func (l *Log) removeSnapshotFiles(at kafka.Offset) error {
-	for _, suffix := range []string{logfile.Snapshot, logfile.History} {
-		if err := l.fs().Remove(l.at(logfile.Name(at, suffix))); err != nil && !errors.Is(err, errNotExist) {
-			return err
-		}
+	if err := l.dir.Remove(logfile.Name(at, logfile.Snapshot)); err != nil {
+		return err
 	}
-	return nil
+	return l.dir.Remove(sidecar.ProducerHistory.At(at))
 }

@@ -311,10 +311,10 @@ func (l *Log) lastWritten(s *segment) (int64, error) {
 func (l *Log) deleteFirst(n int) ([]string, error) {
 	all := *l.segments.Load()
 	// If a crash brought back a segment without its last records, recovery would truncate the log there.
-	if err := l.releaseWAL(); err != nil {
+	if err := l.dir.releaseWAL(); err != nil {
 		return nil, err
 	}
-	if err := l.unlist(all[:n]); err != nil {
+	if err := l.list.remove(all[:n], false); err != nil {
 		return nil, err
 	}
 	kept := slices.Clone(all[n:])
@@ -324,7 +324,7 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 		return paths, err
 	}
 	for _, s := range all[:n] {
-		l.derived.manifest.Delete(logfile.Name(s.base, logfile.Log))
+		l.dir.manifest.Delete(logfile.Name(s.base, logfile.Log))
 	}
-	return paths, errors.Join(l.dropOldSnapshots(kept[0].base), l.derived.manifest.Compact())
+	return paths, errors.Join(l.dropOldSnapshots(kept[0].base), l.dir.manifest.Compact())
 }

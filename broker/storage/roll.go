@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
@@ -45,17 +46,19 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	if err := l.writeSnapshot(base); err != nil {
 		return nil, err
 	}
-	s, err := createSegment(l.files, l.dir, base, "", nowMs)
+	s, err := createSegment(l.dir, base, "", nowMs)
 	if err != nil {
 		return nil, err
 	}
 	// Segment names must become durable in order, so that a segment never survives a crash without its predecessor.
-	if err := l.syncNames(); err != nil {
-		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir, err)
+	if err := l.dir.Sync(); err != nil {
+		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir.Path, err)
 	}
-	l.newFiles, l.rolled = false, true
-	if err := l.listRolled(old, s); err != nil {
-		return nil, err
+	l.dir.newFiles, l.rolled = false, true
+	if l.options.Lost != nil {
+		if err := l.list.addRolled(old, s); err != nil {
+			return nil, err
+		}
 	}
 	all := *l.segments.Load()
 	grown := append(all[:len(all):len(all)], s)
@@ -75,15 +78,15 @@ func (l *Log) writeSnapshot(at kafka.Offset) error {
 	snapshot, history := l.producers.Snapshot(), l.producers.History()
 	l.producing.Unlock()
 	if history != nil {
-		l.derived.manifest.SetHistory(at, history)
-		if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.History)), history); err != nil {
+		l.dir.manifest.SetHistory(at, history)
+		if err := logfile.Write(l.dir.FS, l.dir.At(sidecar.ProducerHistory.At(at)), history); err != nil {
 			return err
 		}
 	}
-	if err := logfile.Write(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)), snapshot); err != nil {
+	if err := logfile.Write(l.dir.FS, l.dir.At(logfile.Name(at, logfile.Snapshot)), snapshot); err != nil {
 		return err
 	}
-	l.derived.manifest.SetSnapshot(at, snapshot)
-	l.snapshots, l.newFiles = append(l.snapshots, at), true
+	l.dir.manifest.SetSnapshot(at, snapshot)
+	l.snapshots, l.dir.newFiles = append(l.snapshots, at), true
 	return nil
 }

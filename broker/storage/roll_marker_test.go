@@ -7,6 +7,7 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -16,7 +17,7 @@ import (
 func TestGapBetweenSegments(t *testing.T) {
 	// losePages reduces the first segment to its first batch, like a power loss before the flush.
 	losePages := func(t *testing.T, l *Log) {
-		f, err := vfs.Create(l.fs(), (*l.segments.Load())[0].log.Name())
+		f, err := vfs.Create(l.dir.FS, (*l.segments.Load())[0].log.Name())
 		must(t, err)
 		_, err = f.Write(batchAt(0))
 		must(t, err)
@@ -72,8 +73,8 @@ func TestGapBetweenSegments(t *testing.T) {
 					t.Errorf("got log end offset %d, want %d", l.LogEnd(), c.want)
 				}
 				must(t, l.Close())
-				names, err := l.fs().List(o.Dir)
-				if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, rollMarkerSuffix) }) {
+				names, err := l.dir.FS.List(o.Dir)
+				if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, sidecar.RollMarker.Suffix()) }) {
 					t.Errorf("a clean shutdown left the files %v, error %v; want no roll marker", names, err)
 				}
 			})

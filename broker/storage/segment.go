@@ -66,10 +66,8 @@ const noFirst = math.MinInt64
 
 // newSegment returns a handle for the segment with the given base offset, without any file I/O. extra is an additional suffix for files that are not
 // part of the log yet.
-func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) *segment {
-	at := func(suffix string) *filecache.File {
-		return files.File(files.FS().PathJoin(dir, logfile.Name(base, suffix+extra)))
-	}
+func newSegment(dir *partitionDir, base kafka.Offset, extra string, nowMs int64) *segment {
+	at := func(suffix string) *filecache.File { return dir.file(logfile.Name(base, suffix+extra)) }
 	return &segment{
 		base: base, log: at(logfile.Log),
 		offsets: index.NewOffset(at(logfile.Index), base),
@@ -81,8 +79,8 @@ func newSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs
 
 // freshSegment returns an empty segment that has no files yet. The first append calls prepare and then creates the log file. The index files are
 // created when the indexes are first written.
-func freshSegment(files *Files, dir string, base kafka.Offset, nowMs int64, prepare func() error) *segment {
-	s := newSegment(files, dir, base, "", nowMs)
+func freshSegment(dir *partitionDir, base kafka.Offset, nowMs int64, prepare func() error) *segment {
+	s := newSegment(dir, base, "", nowMs)
 	s.empty()
 	s.offsets.MarkUncreated()
 	s.times.MarkUncreated()
@@ -100,14 +98,14 @@ func (s *segment) empty() {
 
 // createSegment creates the files of an empty segment. It overwrites any files with the same names, which are left over from a segment whose log file
 // was deleted.
-func createSegment(files *Files, dir string, base kafka.Offset, extra string, nowMs int64) (*segment, error) {
-	s := newSegment(files, dir, base, extra, nowMs)
+func createSegment(dir *partitionDir, base kafka.Offset, extra string, nowMs int64) (*segment, error) {
+	s := newSegment(dir, base, extra, nowMs)
 	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File()} {
-		if err := logfile.Write(files.FS(), h.Name(), nil); err != nil {
+		if err := logfile.Write(dir.FS, h.Name(), nil); err != nil {
 			return nil, err
 		}
 	}
-	if err := files.FS().Remove(s.aborted.File().Name()); err != nil && !errors.Is(err, errNotExist) {
+	if err := dir.FS.Remove(s.aborted.File().Name()); err != nil && !errors.Is(err, errNotExist) {
 		return nil, fmt.Errorf("remove orphaned transaction index: %w", err)
 	}
 	s.empty()

@@ -9,26 +9,23 @@ import (
 	"strings"
 	"sync"
 
-	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
-
-// segmentListFile lists the segments that a partition directory must contain (docs/internals/formats/log-inventory.md). Offsets
-// cannot reveal a missing segment, because retention and compaction also leave gaps.
-//
-// The name ends in .deleted so that Apache Kafka and earlier releases remove the file when they open the log. They do not
-// update the list, and a stale list would report the segments that their retention deleted as lost.
-const segmentListFile = "00000000000000000000.segments" + logfile.Deleted
 
 const segmentListHeader = "version 1\n"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// segmentList is the content of segmentListFile. Every listed segment exists on disk, even after a power loss: a segment
-// is added after its name is durable, and is durably removed from the list before its files are.
+// segmentList lists the segments that a partition directory must contain (docs/internals/formats/log-inventory.md). Offsets cannot reveal a missing
+// segment, because retention and compaction also leave gaps.
+//
+// Every listed segment exists on disk, even after a power loss: a segment is added after its name is durable, and is durably removed from the list before
+// its files are. A listed segment that is missing has therefore been lost.
 type segmentList struct {
+	dir *partitionDir
+
 	mu     sync.Mutex
 	bases  []kafka.Offset // ascending; empty if the log has never had two segments
 	gap    kafka.Offset
@@ -65,7 +62,7 @@ func (s *segmentList) decode(text []byte) {
 // dropIfStale empties a decoded list that release 0.9.0 may have left outdated, and reports whether it did. That release ignores a file that is not exactly
 // one copy, and removes the manifest. names lists the files of the directory.
 func (s *segmentList) dropIfStale(names []string) bool {
-	stale := s.dirty && len(s.bases) > 0 && len(logfile.Offsets(names, manifest.Suffix)) == 0
+	stale := s.dirty && len(s.bases) > 0 && len(sidecar.Manifest.Offsets(names)) == 0
 	if stale {
 		s.bases, s.gap, s.hasGap = nil, 0, false
 	}
@@ -91,153 +88,130 @@ func (s *segmentList) decodeCopy(body string) {
 	}
 }
 
-// readList loads the segment list, if names contains it.
-func (l *Log) readList(names []string) error {
-	if !slices.Contains(names, segmentListFile) {
+// read loads the list, if names contains its file.
+func (s *segmentList) read(names []string) error {
+	if !slices.Contains(names, sidecar.SegmentList.Name) {
 		return nil
 	}
-	text, err := logfile.Read(l.fs(), l.at(segmentListFile))
+	text, err := s.dir.Read(sidecar.SegmentList)
 	if err != nil {
 		return err
 	}
-	if l.list.decode(text); l.list.dropIfStale(names) {
-		return l.removeList() // Open may create a manifest before it replaces the list.
+	if s.decode(text); s.dropIfStale(names) {
+		return s.dir.RemoveDurably(sidecar.SegmentList.Name) // Open may create a manifest before it replaces the list.
 	}
 	return nil
 }
 
-// relist makes the list match the segments of a log that was just loaded.
-func (l *Log) relist() error {
-	all := *l.segments.Load()
-	var bases []kafka.Offset
-	for i, s := range all {
-		if s.size.Load() > 0 || s.corrupt() || i == len(all)-1 && !l.fresh() {
-			bases = append(bases, s.base)
-		}
-	}
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	if l.list.dirty {
-		l.list.bases = bases
-		return l.replaceList()
-	}
-	before := l.list.bases
-	if len(before) == 0 && len(bases) < 2 || slices.Equal(before, bases) {
-		l.list.dirty = len(before) > 0 && len(l.rollMarkers) > 0 // The process was killed before it flushed a roll.
+// reset makes the list match the segments of a log that was just loaded. unflushedRoll is true if the process was killed before it flushed a roll.
+func (s *segmentList) reset(bases []kafka.Offset, unflushedRoll bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := s.bases
+	if !s.dirty && (len(before) == 0 && len(bases) < 2 || slices.Equal(before, bases)) {
+		s.dirty = len(before) > 0 && unflushedRoll
 		return nil
 	}
-	l.list.bases = bases
-	if len(before) > 0 || l.list.hasGap {
-		return l.replaceList()
+	if s.bases = bases; s.dirty || len(before) > 0 || s.hasGap {
+		return s.replace()
 	}
-	l.appendList()
+	s.appendCopy()
 	return nil
 }
 
-// listRolled adds a new active segment, whose name is durable, and the segment that it follows.
-func (l *Log) listRolled(old, active *segment) error {
-	if l.options.Lost == nil {
-		return nil
-	}
+// addRolled adds a new active segment, whose name is durable, and the segment that it follows.
+func (s *segmentList) addRolled(old, active *segment) error {
 	if old.size.Load() == 0 { // An empty segment in the middle of the list would count as lost.
-		if err := l.unlist([]*segment{old}); err != nil {
+		if err := s.remove([]*segment{old}, false); err != nil {
 			return err
 		}
 	}
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	if len(l.list.bases) == 0 { // A log that was never flushed has no manifest yet, so its list would look stale.
-		if err := l.derived.manifest.Save(); err != nil {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.bases) == 0 { // A log that was never flushed has no manifest yet, so its list would look stale.
+		if err := s.dir.manifest.Save(); err != nil {
 			return err
 		}
 	}
-	if old.size.Load() > 0 && !slices.Contains(l.list.bases, old.base) {
-		l.list.bases = append(l.list.bases, old.base)
+	if old.size.Load() > 0 && !slices.Contains(s.bases, old.base) {
+		s.bases = append(s.bases, old.base)
 	}
-	l.list.bases = append(l.list.bases, active.base)
-	if l.list.hasGap { // Release 0.9.0 would not find the gap in a file with several copies.
-		return unlessExhausted(l.storeList())
+	s.bases = append(s.bases, active.base)
+	if s.hasGap { // Release 0.9.0 would not find the gap in a file with several copies.
+		return unlessExhausted(s.store())
 	}
-	l.appendList()
+	s.appendCopy()
 	return nil
 }
 
-// unlist durably removes segments from the list. It must return before their files are removed or renamed.
-func (l *Log) unlist(segments []*segment) error {
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	before := len(l.list.bases)
-	l.list.bases = slices.DeleteFunc(l.list.bases, func(base kafka.Offset) bool {
+// remove durably removes segments from the list. It must return before their files are removed or renamed.
+//
+// If an earlier attempt has failed, the file may still list segments that s.bases lacks. Recovery would keep those segments after a swap, so a swap sets
+// retry, which writes a dirty list again. Retention does without that, so that it can free space on a full disk.
+func (s *segmentList) remove(segments []*segment, retry bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.bases)
+	s.bases = slices.DeleteFunc(s.bases, func(base kafka.Offset) bool {
 		i := floor(segments, base)
 		return i >= 0 && segments[i].base == base
 	})
-	if len(l.list.bases) == before {
-		return nil
+	if len(s.bases) < before || retry && s.dirty && len(segments) > 0 {
+		return s.replace()
 	}
-	return l.replaceList()
-}
-
-// unlistReplaced is unlist for the segments that a swap replaces, which recovery would keep if the file still listed them. It also repeats a write that has
-// failed for an earlier attempt. Retention does without that, so that it can free space on a full disk.
-func (l *Log) unlistReplaced(segments []*segment) error {
-	if err := l.unlist(segments); err != nil || len(segments) == 0 {
-		return err
-	}
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	if !l.list.dirty {
-		return nil
-	}
-	return l.replaceList()
-}
-
-// replaceList durably replaces the previous list. l.list.mu must be held. If it cannot write the new list, it removes the previous one, so that retention
-// works on a full disk. A list with a gap is never removed.
-func (l *Log) replaceList() error {
-	if err := l.storeList(); err == nil || l.list.hasGap || vfs.SyncFailed(err) {
-		return err
-	}
-	if err := l.removeList(); err != nil {
-		return err
-	}
-	l.appendList()
 	return nil
 }
 
-// removeList durably removes the file.
-func (l *Log) removeList() error {
-	if err := l.fs().Remove(l.at(segmentListFile)); err != nil && !errors.Is(err, errNotExist) {
+// replace durably replaces the previous list. s.mu must be held. If it cannot write the new list, it removes the previous one, so that retention
+// works on a full disk. A list with a gap is never removed.
+func (s *segmentList) replace() error {
+	if err := s.store(); err == nil || s.hasGap || vfs.SyncFailed(err) {
 		return err
 	}
-	return vfs.SyncDir(l.fs(), l.dir)
+	if err := s.dir.RemoveDurably(sidecar.SegmentList.Name); err != nil {
+		return err
+	}
+	s.appendCopy()
+	return nil
 }
 
-// storeList atomically and durably replaces the file with one copy of the list. l.list.mu must be held.
-func (l *Log) storeList() error {
-	path := l.at(segmentListFile)
-	err := vfs.Replace(l.fs(), path, l.list.encode())
-	if l.list.dirty = err != nil; err != nil {
-		_ = l.fs().Remove(vfs.Temporary(path)) // The file may not exist.
-	}
+// store atomically and durably replaces the file with one copy of the list. s.mu must be held.
+func (s *segmentList) store() error {
+	err := s.dir.Replace(sidecar.SegmentList, s.encode())
+	s.dirty = err != nil
 	return err
 }
 
-// flushList makes the additions to the list durable. If the disk is full, it leaves them to the next call.
-func (l *Log) flushList() error {
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	if !l.list.dirty || l.check() != nil { // The directory may already belong to another log.
+// flush makes the additions to the list durable, unless offline returns an error. The directory may then already belong to another log. If the disk is
+// full, flush leaves the additions to the next call.
+func (s *segmentList) flush(offline func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.dirty || offline() != nil {
 		return nil
 	}
-	return unlessExhausted(l.due.synced(l.storeList()))
+	return unlessExhausted(s.store())
 }
 
-// appendList appends a copy of a list that has only grown, without an fsync. A power loss leaves the previous copy valid. l.list.mu must be held. The next
+// restore writes the file again if it is damaged or out of date.
+func (s *segmentList) restore() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.dirty:
+		return s.store()
+	case len(s.bases) > 0 || s.hasGap:
+		return s.dir.restoreFile(sidecar.SegmentList.Name, s.encode())
+	}
+	return nil
+}
+
+// appendCopy appends a copy of a list that has only grown, without an fsync. A power loss leaves the previous copy valid. s.mu must be held. The next
 // Flush writes the list again, so a failure does not take the log offline.
-func (l *Log) appendList() {
-	l.list.dirty = true
-	if err := appendToFile(l.fs(), l.at(segmentListFile), l.list.encode()); err != nil {
-		l.logger.Warn("cannot write the segment list", "partition", l.options.Partition.String(), "error", err)
+func (s *segmentList) appendCopy() {
+	s.dirty = true
+	if err := appendToFile(s.dir.FS, s.dir.At(sidecar.SegmentList.Name), s.encode()); err != nil {
+		s.dir.logger.Warn("cannot write the segment list", "partition", s.dir.partition.String(), "error", err)
 	}
 }
 

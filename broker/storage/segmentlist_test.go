@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -38,15 +39,15 @@ func TestLostBatchesAreDetectedAfterPowerLoss(t *testing.T) {
 		mem := pebblevfs.NewCrashableMem()
 		l := listedLog(t, mem)
 		must(t, last(l))
-		must(t, vfs.SyncDir(mem, l.dir))
-		path := l.at(logfile.Name(2, logfile.Log))
+		must(t, vfs.SyncDir(mem, l.dir.Path))
+		path := l.dir.At(logfile.Name(2, logfile.Log))
 		for from, damage := range map[kafka.Offset]func(vfs.FS) error{
 			2: func(fsys vfs.FS) error { return fsys.Remove(path) },
 			3: func(fsys vfs.FS) error { return logfile.Write(fsys, path, batchAt(2)) },
 		} {
 			crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
 			must(t, damage(crashed))
-			o := testOptions(t, crashed, l.dir)
+			o := testOptions(t, crashed, l.dir.Path)
 			o.Lost, o.RecoveryPoint = l.options.Lost, 7
 			if got := mustOpen(t, o).Corruptions(); len(got) != 1 || got[0].From != from || got[0].To != 4 {
 				t.Errorf("after a %s: got %+v, want offsets %d to 3", name, got, from)
@@ -72,7 +73,7 @@ func TestTornSegmentListRetainsThePreviousCopy(t *testing.T) {
 func TestSegmentListOnFullDisk(t *testing.T) {
 	full := false
 	l := listedLog(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, segmentListFile) {
+		if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, sidecar.SegmentList.Name) {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -81,10 +82,10 @@ func TestSegmentListOnFullDisk(t *testing.T) {
 	_, err := l.deleteFirst(1)
 	must(t, err)
 	must(t, l.Flush())
-	must(t, CheckStraySegments(l.fs(), l.dir))
+	must(t, CheckStraySegments(l.dir.FS, l.dir.Path))
 	full = false
 	must(t, l.Flush())
-	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
+	if text, err := logfile.Read(l.dir.FS, l.dir.At(sidecar.SegmentList.Name)); !slices.Equal(text, l.list.encode()) {
 		t.Errorf("the flush did not restore the list: %q, %v", text, err)
 	}
 }
@@ -94,14 +95,14 @@ func TestMergedSegmentsAreUnlistedBeforeTheSwap(t *testing.T) {
 	mem, full, attempt, swaps := pebblevfs.NewMem(), false, 0, 0
 	l := listedLog(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		switch {
-		case full && op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, segmentListFile):
+		case full && op.Kind == errorfs.OpFileWrite && strings.Contains(op.Path, sidecar.SegmentList.Name):
 			return syscall.ENOSPC
 		case attempt == 2 && strings.HasSuffix(op.Path, logfile.Cleaned):
 			full = false
 		}
 		if op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, logfile.Log+logfile.Cleaned) {
 			swaps++
-			if text, err := logfile.Read(mem, "/orders-3/"+segmentListFile); err != nil || strings.Contains(string(text), "segment 2\n") {
+			if text, err := logfile.Read(mem, "/orders-3/"+sidecar.SegmentList.Name); err != nil || strings.Contains(string(text), "segment 2\n") {
 				t.Errorf("the list is %q, %v before the swap", text, err)
 			}
 		}
@@ -135,7 +136,7 @@ func TestSegmentListWithGapHasOneCopy(t *testing.T) {
 	l := listedLog(t, pebblevfs.NewMem())
 	must(t, l.MarkGap(3))
 	must(t, l.Roll(testNow))
-	if text, err := logfile.Read(l.fs(), l.at(segmentListFile)); !slices.Equal(text, l.list.encode()) {
+	if text, err := logfile.Read(l.dir.FS, l.dir.At(sidecar.SegmentList.Name)); !slices.Equal(text, l.list.encode()) {
 		t.Errorf("release 0.9.0 cannot read %q, %v", text, err)
 	}
 }
@@ -149,11 +150,11 @@ func TestAppendedSegmentListAppliesUnlessDowngraded(t *testing.T) {
 		appendSegments(t, l, []kafka.Offset{0}, []kafka.Offset{1})
 		appendSegments(t, l, nil, []kafka.Offset{2})
 		must(t, l.Abandon())
-		must(t, mem.Remove(l.at(logfile.Name(2, logfile.Log))))
+		must(t, mem.Remove(l.dir.At(logfile.Name(2, logfile.Log))))
 		if downgraded {
-			must(t, mem.Remove(l.at(logfile.Name(testNow, manifest.Suffix))))
+			must(t, mem.Remove(l.dir.At(logfile.Name(testNow, sidecar.Manifest.Suffix()))))
 		}
-		stray := CheckStraySegments(mem, l.dir)
+		stray := CheckStraySegments(mem, l.dir.Path)
 		if loss := mustOpen(t, o).Loss(); (loss == nil) != downgraded || (stray == nil) != downgraded {
 			t.Errorf("downgraded %t: got the loss %v and the stray log error %v", downgraded, loss, stray)
 		}
@@ -164,7 +165,7 @@ func TestSealedSizeBecomesDurableAfterFullDisk(t *testing.T) {
 	for _, rewrite := range []bool{false, true} {
 		mem, full := pebblevfs.NewCrashableMem(), false
 		l := listedLog(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-			if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, manifest.Suffix) {
+			if full && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, sidecar.Manifest.Suffix()) {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -173,16 +174,16 @@ func TestSealedSizeBecomesDurableAfterFullDisk(t *testing.T) {
 		must(t, l.Roll(testNow))
 		must(t, l.Flush())
 		if full = true; rewrite {
-			must(t, l.derived.manifest.Rewrite())
+			must(t, l.dir.manifest.Rewrite())
 		}
 		full = false
 		must(t, l.Flush())
 		crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
-		names, err := crashed.List(l.dir)
+		names, err := crashed.List(l.dir.Path)
 		must(t, err)
-		m, err := manifest.Read(crashed, l.dir, names)
+		m, err := manifest.Read(crashed, l.dir.Path, names)
 		must(t, err)
-		if e, _ := m.Segment(6); !e.Sealed || l.derived.manifest.Incomplete() {
+		if e, _ := m.Segment(6); !e.Sealed || l.dir.manifest.Incomplete() {
 			t.Errorf("rewrite %t: the sealed size is not durable: %+v", rewrite, e)
 		}
 	}

@@ -7,11 +7,10 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
-	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -83,10 +82,9 @@ func (s *SetAsideStore) Load(logDir string) error {
 	for _, name := range names {
 		path := s.fs.PathJoin(logDir, name)
 		switch {
-		case !strings.HasPrefix(name, setAsidePrefix):
-		case strings.HasSuffix(name, logfile.Temporary):
+		case sidecar.SetAsideTemporary.Matches(name):
 			err = errors.Join(err, s.fs.Remove(path))
-		case strings.HasSuffix(name, setAsideSuffix):
+		case sidecar.SetAsideRecords.Matches(name):
 			a, readErr := readSetAsideHeader(s.fs, path)
 			if err = errors.Join(err, readErr); readErr == nil {
 				a.ageMs = ages[a.ID]
@@ -110,7 +108,7 @@ func (s *SetAsideStore) Add(t Tail, committed bool, nowMs int64) (SetAside, erro
 	}
 	err := ErrNoSpace
 	if t.disk == nil || fitsCopy(a.Bytes, t.disk.Refresh()) {
-		tmp := s.fs.PathJoin(t.logDir, fmt.Sprint(setAsidePrefix, s.written.Add(1), logfile.Temporary))
+		tmp := s.fs.PathJoin(t.logDir, sidecar.SetAsideTemporary.With(fmt.Sprint(s.written.Add(1))))
 		if err = writeSetAside(s.fs, tmp, &a, t); vfs.NoSpace(err) {
 			err = ErrNoSpace
 		}

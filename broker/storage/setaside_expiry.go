@@ -7,28 +7,21 @@ import (
 	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 
 // SetAsideRetention is how long a broker must run before it deletes a copy that is not known to have been committed.
 const SetAsideRetention = deletion.SetAsideRetentionMs * time.Millisecond
 
-const (
-	// setAsideAgesFile maps the IDs of a log directory's copies to their ages in milliseconds. Without it, the ages start at 0 again.
-	setAsideAgesFile = setAsidePrefix + "ages"
-	// maxSetAsideAgesFile is enough for half a million copies.
-	maxSetAsideAgesFile = 16 << 20
-	// setAsideAgesIntervalMs is how often the ages are saved. A restart delays an expiry by at most this time.
-	setAsideAgesIntervalMs = 600_000
-)
+// setAsideAgesIntervalMs is how often the ages are saved. A restart delays an expiry by at most this time.
+const setAsideAgesIntervalMs = 600_000
 
-// readSetAsideAges returns the saved ages of the copies in a log directory. An unreadable file only delays their expiry.
+// readSetAsideAges returns the saved ages of the copies in a log directory, in milliseconds by ID. An unreadable file only delays their expiry.
 func readSetAsideAges(fs vfs.FS, logDir string) (ages map[string]int64) {
-	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, setAsideAgesFile), maxSetAsideAgesFile)
-	if err != nil || textsum.Unmarshal(text, &ages) != nil {
+	if (sidecar.Dir{FS: fs, Path: logDir}).Load(sidecar.SetAsideAges, &ages) != nil {
 		return nil
 	}
 	return ages
@@ -56,10 +49,7 @@ func (s *SetAsideStore) Age(elapsed time.Duration) (err error) {
 	}
 	s.unsavedMs = 0
 	for dir, ages := range byDir {
-		text, invalid := textsum.Marshal(ages)
-		if err = errors.Join(err, invalid); invalid == nil {
-			err = errors.Join(err, vfs.Replace(s.fs, s.fs.PathJoin(dir, setAsideAgesFile), text))
-		}
+		err = errors.Join(err, sidecar.Dir{FS: s.fs, Path: dir}.Store(sidecar.SetAsideAges, ages))
 	}
 	return err
 }

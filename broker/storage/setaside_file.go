@@ -8,8 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
@@ -17,8 +17,6 @@ import (
 // A copy is the file kvorum-set-aside-ID.records: one line of JSON, followed by record batches. It is a plain
 // file because Apache Kafka refuses to start if a log directory contains a directory that is not a partition.
 const (
-	setAsidePrefix  = "kvorum-set-aside-"
-	setAsideSuffix  = ".records"
 	setAsideVersion = 1
 	// setAsideIDBytes is the length of the hash in an ID: short enough to type, and long enough never to collide on a broker.
 	setAsideIDBytes = 8
@@ -56,7 +54,7 @@ func writeSetAside(fs vfs.FS, tmp string, a *SetAside, t Tail) (err error) {
 		return err
 	}
 	a.ID, a.headerBytes = hex.EncodeToString(hash.Sum(nil)[:setAsideIDBytes]), int64(len(header)+1)
-	a.Path = fs.PathJoin(t.logDir, setAsidePrefix+a.ID+setAsideSuffix)
+	a.Path = fs.PathJoin(t.logDir, sidecar.SetAsideRecords.With(a.ID))
 	if err := fs.Rename(tmp, a.Path); err != nil {
 		return err
 	}
@@ -76,7 +74,7 @@ func readSetAsideHeader(fs vfs.FS, path string) (SetAside, error) {
 	if h.Version != setAsideVersion {
 		return SetAside{}, fmt.Errorf("%s has version %d, and this release reads version %d", path, h.Version, setAsideVersion)
 	}
-	h.ID = strings.TrimSuffix(strings.TrimPrefix(fs.PathBase(path), setAsidePrefix), setAsideSuffix)
+	h.ID, _ = sidecar.SetAsideRecords.Cut(fs.PathBase(path))
 	h.Path, h.headerBytes = path, int64(len(line)+1)
 	return h.SetAside, nil
 }

@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -63,9 +64,9 @@ func TestShortenedSegmentDoesNotPreventSettingAside(t *testing.T) {
 	first := (*l.segments.Load())[0]
 	mustSucceed(t, l.Flush())
 	mustSucceed(t, first.log.CloseIfIdle())
-	mustSucceed(t, vfs.Replace(l.fs(), first.log.Name(), bytes.Clone(want[:100])))
+	mustSucceed(t, vfs.Replace(l.dir.FS, first.log.Name(), bytes.Clone(want[:100])))
 	clear(want[100:first.size.Load()])
-	s := NewSetAsideStore(l.fs())
+	s := NewSetAsideStore(l.dir.FS)
 	if got, err := s.Read(mustSetAside(t, s, l, 0, true, testNow), 0, 1<<20); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the copy does not have every remaining byte at its position: %v", err)
 	}
@@ -138,7 +139,7 @@ func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
 		{time.Minute, true, 1}, {SetAsideRetention - time.Minute, false, 1},
 		{2 * time.Hour, true, deletion.MaxSetAsidePerPartition + 1}, {1000 * SetAsideRetention, false, deletion.MaxSetAsidePerPartition + 1},
 	} {
-		_ = fsys.Remove("/logs/" + setAsideAgesFile)
+		_ = fsys.Remove("/logs/" + sidecar.SetAsideAges.Name)
 		if s = loadSetAside(t, fsys); s.Age(c.age) != nil {
 			t.Fatal("the ages were not saved")
 		}
@@ -155,7 +156,7 @@ func TestCorruptAgesExpireNothing(t *testing.T) {
 	s := NewSetAsideStore(fsys)
 	mustSetAside(t, s, l, 0, false, testNow)
 	mustSucceed(t, s.Age(SetAsideRetention-time.Minute))
-	const path = "/logs/" + setAsideAgesFile
+	path := "/logs/" + sidecar.SetAsideAges.Name
 	intact, err := logfile.Read(fsys, path)
 	mustSucceed(t, err)
 	for bit := range 8 * len(intact) {

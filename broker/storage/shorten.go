@@ -168,7 +168,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	short, err := createSegment(l.files, l.dir, s.base, logfile.Cleaned, c.nowMs)
+	short, err := createSegment(l.dir, s.base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -16,11 +17,11 @@ import (
 
 // readSnapshot returns the verified content of a producer snapshot file, and its entries.
 func (l *Log) readSnapshot(at kafka.Offset) ([]byte, []producer.Entry, error) {
-	data, err := logfile.ReadChecked(l.fs(), l.at(logfile.Name(at, logfile.Snapshot)), math.MaxInt64)
+	data, err := logfile.ReadChecked(l.dir.FS, l.dir.At(logfile.Name(at, logfile.Snapshot)), math.MaxInt64)
 	if err != nil {
 		return nil, nil, err
 	}
-	entries, err := l.derived.manifest.ParseSnapshot(at, data)
+	entries, err := l.dir.manifest.ParseSnapshot(at, data)
 	return data, entries, err
 }
 
@@ -42,7 +43,7 @@ func (l *Log) wasShortened(base kafka.Offset) bool {
 	if base >= max(l.LogStart(), l.options.LogStart) {
 		return false
 	}
-	header, _ := vfs.ReadStart(l.fs(), l.at(logfile.Name(base, logfile.Log)), batch.HeaderSize) // The replay reports an error.
+	header, _ := vfs.ReadStart(l.dir.FS, l.dir.At(logfile.Name(base, logfile.Log)), batch.HeaderSize) // The replay reports an error.
 	return len(header) == batch.HeaderSize && batch.View(header).BaseOffset() > base
 }
 
@@ -65,7 +66,7 @@ func (l *Log) statesBefore(first, base kafka.Offset) (*producer.State, kafka.Off
 	if first <= l.LogStart() {
 		return states, first, nil
 	}
-	open, ok := l.derived.manifest.OpenTransactions(first)
+	open, ok := l.dir.manifest.OpenTransactions(first)
 	if !ok {
 		l.requestRemoteSnapshot(first)
 		return nil, 0, fmt.Errorf("%w before offset %d; see `kvorum cluster health` for the repair", errNoRemoteSnapshot, first)
@@ -91,12 +92,12 @@ func (l *Log) snapshotAt(base kafka.Offset) ([]byte, error) {
 
 // storeSnapshot durably writes a snapshot that was rebuilt or fetched. l.appending must be held.
 func (l *Log) storeSnapshot(at kafka.Offset, data []byte) error {
-	m, name := l.derived.manifest, logfile.Name(at, logfile.Snapshot)
+	m, name := l.dir.manifest, logfile.Name(at, logfile.Snapshot)
 	m.SetSnapshot(at, data)
 	if err := m.Rewrite(); err != nil { // The checksum of an earlier snapshot must not outlive a power loss.
 		return err
 	}
-	if err := vfs.Replace(l.fs(), l.at(name), data); err != nil {
+	if err := vfs.Replace(l.dir.FS, l.dir.At(name), data); err != nil {
 		return err
 	}
 	if i, listed := slices.BinarySearch(l.snapshots, at); !listed {
@@ -107,7 +108,7 @@ func (l *Log) storeSnapshot(at kafka.Offset, data []byte) error {
 
 // discardSnapshot removes a snapshot that is missing or corrupt. The manifest retains its open transactions. l.appending must be held.
 func (l *Log) discardSnapshot(at kafka.Offset, cause error) error {
-	l.logger.Warn("deleting corrupt producer snapshot", "file", l.at(logfile.Name(at, logfile.Snapshot)), "error", cause)
+	l.logger.Warn("deleting corrupt producer snapshot", "file", l.dir.At(logfile.Name(at, logfile.Snapshot)), "error", cause)
 	l.snapshots = slices.DeleteFunc(slices.Clone(l.snapshots), func(other kafka.Offset) bool { return other == at })
 	return l.removeSnapshotFiles(at)
 }
@@ -152,12 +153,12 @@ func (l *Log) checkSnapshot(at kafka.Offset) error {
 	if err != nil {
 		return err
 	}
-	l.derived.manifest.SetSnapshot(at, data)
-	path := l.at(logfile.Name(at, logfile.History))
-	if data, err = logfile.ReadChecked(l.fs(), path, math.MaxInt64); err == nil {
-		if _, err = l.derived.manifest.ParseHistory(at, data); err != nil {
+	l.dir.manifest.SetSnapshot(at, data)
+	path := l.dir.At(sidecar.ProducerHistory.At(at))
+	if data, err = logfile.ReadChecked(l.dir.FS, path, math.MaxInt64); err == nil {
+		if _, err = l.dir.manifest.ParseHistory(at, data); err != nil {
 			l.logger.Warn("deleting corrupt producer snapshot", "file", path, "error", err)
-			return l.fs().Remove(path)
+			return l.dir.FS.Remove(path)
 		}
 	}
 	if errors.Is(err, errNotExist) {

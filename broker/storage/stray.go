@@ -12,7 +12,7 @@ type StrayLog struct{ options Options }
 // AsStray returns a handle for reading a closed log whose directory has been renamed to dir.
 func (l *Log) AsStray(dir string, nowMs int64) *StrayLog {
 	return &StrayLog{Options{
-		Partition: l.Partition(), TopicID: l.TopicID(), Dir: dir, Files: l.files, Config: l.Config(),
+		Partition: l.Partition(), TopicID: l.TopicID(), Dir: dir, Files: l.options.Files, Config: l.Config(),
 		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: l.options.Disk,
 		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: nowMs,
 		Lost: func(Loss) {}, // The segment list prevents recovery from truncating the log at the gap.

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 )
 
@@ -20,7 +21,7 @@ func CheckStraySegments(fs vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	text, err := logfile.Read(fs, fs.PathJoin(dir, segmentListFile))
+	text, err := sidecar.Dir{FS: fs, Path: dir}.Read(sidecar.SegmentList)
 	if err != nil && !errors.Is(err, errNotExist) {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -40,8 +41,8 @@ func InspectStray(fs vfs.FS, a *SetAside) error {
 	if a.TopicID, _, err = checkpoint.ReadTopicID(fs, a.Path); err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
 		return err
 	}
-	s.Tiered = len(logfile.Offsets(names, startSuffix)) > 0
-	s.Mirrored = slices.Contains(names, mirroredMarker)
+	s.Tiered = len(sidecar.StartFile.Offsets(names)) > 0
+	s.Mirrored = slices.Contains(names, sidecar.MirrorMarker.Name)
 	var sequence uint64
 	for _, name := range names { // As when a log is opened, its deletion state takes precedence over the checkpoint.
 		if file, ok := parseDeletionsName(name); ok && file.sequence >= sequence {

@@ -73,7 +73,7 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	defer l.appending.Unlock()
 	t := Tail{
 		Partition: l.options.Partition, TopicID: l.options.TopicID, Start: max(from, l.LocalStart()), End: l.LogEnd(),
-		HighWatermark: l.HighWatermark(), logDir: l.fs().PathDir(l.dir), disk: l.options.Disk,
+		HighWatermark: l.HighWatermark(), logDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
 	}
 	if err := l.check(); err != nil || t.Start >= t.End {
 		return t, err
@@ -126,7 +126,7 @@ func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark 
 		Partition: replacement.Partition(), TopicID: replacement.TopicID(), Start: replacement.LogEnd(),
 		HighWatermark: highWatermark, logDir: logDir, disk: disk,
 	}
-	fs := replacement.fs()
+	fs := replacement.dir.FS
 	dir := fs.PathJoin(logDir, dirName)
 	names, err := fs.List(dir)
 	if err != nil && !errors.Is(err, errNotExist) {
@@ -137,7 +137,7 @@ func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark 
 		if _, suffix, ok := logfile.Parse(name); !ok || suffix != logfile.Log {
 			continue
 		}
-		shared, err := t.prependUnshared(replacement.files.File(fs.PathJoin(dir, name)), replacement)
+		shared, err := t.prependUnshared(replacement.options.Files.File(fs.PathJoin(dir, name)), replacement)
 		if err != nil {
 			return t, err
 		}

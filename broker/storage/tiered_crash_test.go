@@ -155,7 +155,7 @@ func TestSnapshotOfLostRecordsStaysDeleted(t *testing.T) {
 		if x.LogEnd() != 40 || len(x.Producers()) != 2 {
 			t.Fatalf("got log end offset %d and producers %+v", x.LogEnd(), x.Producers())
 		}
-		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.at(logfile.Name(41, logfile.Snapshot))); err == nil {
+		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.dir.At(logfile.Name(41, logfile.Snapshot))); err == nil {
 			t.Fatal("the snapshot survives the next power loss")
 		}
 	}

@@ -115,7 +115,7 @@ func (x *tiered) retainAt(nowMs int64) {
 	released, err := x.DeleteVerified(kafka.EpochOffset{Epoch: x.EpochAt(end - 1), Offset: end}, nowMs, false)
 	x.must(err)
 	for _, path := range append(paths, released...) {
-		x.must(x.fs().Remove(path))
+		x.must(x.dir.FS.Remove(path))
 	}
 }
 
@@ -153,14 +153,14 @@ func (x *tiered) remove(suffixes ...string) {
 	x.must(err)
 	for _, name := range names {
 		if slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(name, s) }) {
-			x.must(x.mem.Remove(x.at(name)))
+			x.must(x.mem.Remove(x.dir.At(name)))
 		}
 	}
 }
 
 func (x *tiered) overwrite(name, content string) {
 	x.t.Helper()
-	x.must(vfs.Replace(x.mem, x.at(name), []byte(content)))
+	x.must(vfs.Replace(x.mem, x.dir.At(name), []byte(content)))
 }
 
 func (x *tiered) wantStarts(logStart, localStart kafka.Offset) {

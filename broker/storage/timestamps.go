@@ -105,8 +105,7 @@ func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 		err = s.confirmTime()
 	}
 	if errors.Is(err, index.ErrCorrupt) {
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.log.Name(), "error", err)
-		l.countRebuild()
+		l.dir.logIndexRebuild(s.log.Name(), err)
 		err = l.rebuildIndexes(s, s.size.Load())
 	}
 	if batchscan.IsCorrupt(err) {

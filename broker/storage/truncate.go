@@ -17,7 +17,7 @@ import (
 // partition then starts from remote storage again.
 //
 // The truncation is durable when TruncateTo returns, but the remaining records may not be. TruncateTo requests a Flush and does not wait for it (see
-// truncationMarker).
+// truncate_marker.go).
 func (l *Log) TruncateTo(to kafka.Offset) error {
 	if to < 0 {
 		panic(fmt.Sprintf("storage: cannot truncate %s to negative offset %d", l.options.Partition, to))
@@ -119,7 +119,7 @@ func (l *Log) beginTruncation(to kafka.Offset) error {
 	if err := l.lowerDeletions(max(to, l.LogStart())); err != nil {
 		return err
 	}
-	if err := l.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
+	if err := l.dir.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
 		return err
 	}
 	// Lower the in-memory value first, so that a concurrent checkpoint cannot restore the higher recovery point.
@@ -286,15 +286,12 @@ func (l *Log) clearEpochs() error {
 	if !tiered {
 		return nil
 	}
-	if err := l.fs().Remove(l.at(checkpoint.EpochsFile)); err != nil && !errors.Is(err, errNotExist) {
-		return err
-	}
-	return vfs.SyncDir(l.fs(), l.dir)
+	return l.dir.RemoveDurably(checkpoint.EpochsFile)
 }
 
 // dropAll durably removes the files of all segments. The caller must then call createOnlySegment.
 func (l *Log) dropAll() error {
-	if err := l.persistTopicID(); err != nil {
+	if err := l.dir.persistTopicID(); err != nil {
 		return err
 	}
 	l.copied.Store(0)
@@ -304,16 +301,16 @@ func (l *Log) dropAll() error {
 	if err := l.drop(*l.segments.Load()); err != nil {
 		return err
 	}
-	return errors.Join(l.removeTruncationMarker(), l.dropRollMarkers(kafka.NoOffset))
+	return errors.Join(l.truncation.remove(), l.dropRollMarkers(kafka.NoOffset))
 }
 
 // createOnlySegment makes an empty segment at offset end the only segment, and sets the log start offset and the log end offset.
 func (l *Log) createOnlySegment(start, end kafka.Offset) error {
-	s, err := createSegment(l.files, l.dir, end, "", l.options.NowMs)
+	s, err := createSegment(l.dir, end, "", l.options.NowMs)
 	if err != nil {
 		return err
 	}
-	l.newFiles = true
+	l.dir.newFiles = true
 	l.segments.Store(&[]*segment{s})
 	l.segmentCreated()
 	l.start.Store(int64(start))

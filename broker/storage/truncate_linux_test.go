@@ -5,6 +5,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -18,7 +19,7 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 			l := mustOpen(t, o)
 			all := appendN(t, l, batches, 1, maxSyncedOnTruncation/10, 0)
 			mustSucceed(t, l.TruncateTo(to))
-			if synced := l.active().synced.Load(); l.truncation.Load() == nil || synced > 0 {
+			if synced := l.active().synced.Load(); !l.truncation.exists() || synced > 0 {
 				t.Fatalf("the truncation wrote no marker, and flushed %d bytes", synced)
 			}
 			want := kafka.Offset(to)
@@ -27,9 +28,9 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 				mustSucceed(t, err)
 				want = batches
 			}
-			mustSucceed(t, logfile.Write(l.fs(), l.active().log.Name(), all))
+			mustSucceed(t, logfile.Write(l.dir.FS, l.active().log.Name(), all))
 			reopened := mustOpen(t, o)
-			if names := storagetest.ListAll(t, l.fs(), o.Dir); reopened.LogEnd() != want || storagetest.CountSuffix(names, truncationFile) > 0 {
+			if names := storagetest.ListAll(t, l.dir.FS, o.Dir); reopened.LogEnd() != want || storagetest.CountSuffix(names, sidecar.TruncationMarker.Name) > 0 {
 				t.Errorf("the log ends at %d, want %d; its files are %v", reopened.LogEnd(), want, names)
 			}
 			l.Fail(errRemoved)

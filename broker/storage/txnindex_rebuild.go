@@ -63,8 +63,7 @@ func (l *Log) storeAborted(s *segment, list []AbortedTransaction, failure error)
 	case cause == nil: // An append has rebuilt the index, and may have added entries.
 		return nil
 	case failure == nil:
-		l.logger.Warn("rebuilding corrupt index", "partition", l.options.Partition.String(), "file", s.aborted.File().Name(), "error", cause)
-		l.countRebuild()
+		l.dir.logIndexRebuild(s.aborted.File().Name(), cause)
 		l.derived.saved = nil
 		return s.aborted.Replace(list)
 	case FaultOf(failure) == CorruptionFault:

@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"errors"
-
 	"kvorum/broker/deletion"
-	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -84,10 +82,7 @@ func (l *Log) leaveTiering() error {
 	if err := l.saveDeletions(l.deletionState()); err != nil && !vfs.Exhausted(err) {
 		return err
 	}
-	if err := l.fs().Remove(l.at(logfile.Name(saved, startSuffix))); err != nil && !errors.Is(err, errNotExist) {
-		return err
-	}
-	if err := vfs.SyncDir(l.fs(), l.dir); err != nil {
+	if err := l.dir.RemoveDurably(sidecar.StartFile.At(saved)); err != nil {
 		return err
 	}
 	l.startFile.Store(int64(kafka.NoOffset))

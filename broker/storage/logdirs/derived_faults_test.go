@@ -13,8 +13,8 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -43,7 +43,7 @@ func TestKillDuringTheRebuildOfAnInheritedLog(t *testing.T) {
 	x := newLedger(t)
 	want := x.observe()
 	x.stop()
-	x.remove("index", manifest.Suffix)
+	x.remove("index", sidecar.Manifest.Suffix())
 	for i, killed := range x.killsDuring(x.open) {
 		killed.open()
 		killed.want(fmt.Sprint("after kill ", i), want)
@@ -68,7 +68,7 @@ func TestZeroedManifestIsNoUpgrade(t *testing.T) {
 	x := newLedger(t)
 	want := x.observe()
 	x.stop()
-	x.damage(ledgerDir+"/"+logfile.Name(testNow+1000, manifest.Suffix), "zeroed")
+	x.damage(ledgerDir+"/"+sidecar.Manifest.At(testNow+1000), "zeroed")
 	x.remove(logfile.TxnIndex)
 	x.open()
 	x.want("after the damage", want)
@@ -96,7 +96,7 @@ func TestInheritedTransactionIndexIsAudited(t *testing.T) {
 	} {
 		intact, x := newLedger(t), newLedger(t)
 		x.stop()
-		x.remove("12"+logfile.TxnIndex, manifest.Suffix)
+		x.remove("12"+logfile.TxnIndex, sidecar.Manifest.Suffix())
 		x.open()
 		use(intact)
 		use(x)
@@ -105,7 +105,9 @@ func TestInheritedTransactionIndexIsAudited(t *testing.T) {
 }
 
 func TestBadSectorInADerivedFile(t *testing.T) {
-	for _, suffix := range []string{manifest.Suffix, logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, logfile.History, "checkpoint"} {
+	for _, suffix := range []string{
+		sidecar.Manifest.Suffix(), logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, sidecar.ProducerHistory.Suffix(), "checkpoint",
+	} {
 		x, rewritten := newLedger(t), map[string]bool{}
 		want := x.observe()
 		x.stop()

@@ -20,9 +20,9 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/verify"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -135,7 +135,7 @@ func (x *ledger) persist() {
 }
 
 func versionKey(path string) string {
-	for _, suffix := range []string{logfile.Snapshot, logfile.History} {
+	for _, suffix := range []string{logfile.Snapshot, sidecar.ProducerHistory.Suffix()} {
 		if strings.HasSuffix(path, suffix) {
 			return suffix
 		}
@@ -332,12 +332,12 @@ func mustBeReported(path, kind string) bool {
 	if strings.HasSuffix(path, "offset-checkpoint") || strings.HasSuffix(path, "36"+logfile.Snapshot) {
 		return !absent
 	}
-	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, logfile.Deleted) && !strings.HasSuffix(path, logfile.History)
+	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, logfile.Deleted) && !strings.HasSuffix(path, sidecar.ProducerHistory.Suffix())
 }
 
 func TestRemovalOfManyFiles(t *testing.T) {
 	want := newLedger(t).observe()
-	for _, suffixes := range [][]string{{"index"}, {".snapshot"}, {"index", ".snapshot", "checkpoint"}, {"index", ".snapshot", manifest.Suffix}} {
+	for _, suffixes := range [][]string{{"index"}, {".snapshot"}, {"index", ".snapshot", "checkpoint"}, {"index", ".snapshot", sidecar.Manifest.Suffix()}} {
 		for _, full := range []bool{false, true} {
 			t.Run(fmt.Sprint(suffixes, " full disk ", full), func(t *testing.T) {
 				x := newLedger(t)
@@ -364,7 +364,7 @@ func TestScrubVerifiesInheritedIndexes(t *testing.T) {
 			t.Run(suffix+"/"+kind, func(t *testing.T) {
 				x := newLedger(t)
 				x.stop()
-				if x.remove(manifest.Suffix); suffix != "" {
+				if x.remove(sidecar.Manifest.Suffix()); suffix != "" {
 					x.damage(ledgerDir+"/"+logfile.Name(12, suffix), kind)
 				}
 				x.open()
@@ -469,15 +469,15 @@ func TestOlderSegmentIsRepaired(t *testing.T) {
 }
 
 func TestOlderManifestIsNoEvidence(t *testing.T) {
-	x, first := newLedger(t), ledgerDir+"/"+logfile.Name(testNow+1000, manifest.Suffix)
+	x, first := newLedger(t), ledgerDir+"/"+sidecar.Manifest.At(testNow+1000)
 	old := x.read(first)
 	x.compact()
 	x.stop()
-	x.remove(manifest.Suffix) // as if another program had compacted the log
+	x.remove(sidecar.Manifest.Suffix()) // as if another program had compacted the log
 	x.open()
 	x.stop()
 	for _, path := range append(x.files(), first) {
-		if strings.HasPrefix(path, ledgerDir) && strings.HasSuffix(path, manifest.Suffix) {
+		if strings.HasPrefix(path, ledgerDir) && strings.HasSuffix(path, sidecar.Manifest.Suffix()) {
 			overwriteFile(t, x.mem, path, string(old))
 		}
 	}

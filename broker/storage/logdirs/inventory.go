@@ -4,18 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"strconv"
 	"strings"
 	"sync"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
-
-// inventoryFile lists the partitions of a log directory that have a segment file (docs/internals/formats/log-inventory.md).
-const inventoryFile = "kvorum-partitions"
 
 // inventorySlack is how many obsolete lines the file may have, beyond one per entry, before it is rewritten.
 const inventorySlack = 1000
@@ -28,7 +25,7 @@ type inventoryEntry struct {
 	changedNs int64
 }
 
-// inventory is the content of inventoryFile. Changes are appended without an fsync: the page cache survives a kill, a
+// inventory is the content of sidecar.Inventory. Changes are appended without an fsync: the page cache survives a kill, a
 // clean shutdown syncs the file, and after a power loss the broker registers as unclean regardless of the inventory.
 // It is safe for concurrent use.
 type inventory struct {
@@ -52,8 +49,8 @@ type inventory struct {
 
 // readInventory reads the inventory of a log directory. existed is false if there is no file.
 func readInventory(fsys vfs.FS, dir string) (inv *inventory, existed bool, err error) {
-	inv = &inventory{fs: fsys, path: fsys.PathJoin(dir, inventoryFile), entries: map[kafka.TopicPartition]inventoryEntry{}}
-	text, err := vfs.ReadStart(fsys, inv.path, math.MaxInt64)
+	inv = &inventory{fs: fsys, path: fsys.PathJoin(dir, sidecar.Inventory.Name), entries: map[kafka.TopicPartition]inventoryEntry{}}
+	text, err := vfs.ReadStart(fsys, inv.path, sidecar.Inventory.MaxBytes)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, false, fmt.Errorf("read %s: %w", inv.path, err)
 	}

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs/powerloss"
 )
@@ -209,7 +209,7 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 					h.must(l.Flush())
 					d.checkpointAll(checkpoint.RecoveryPoint)
 				})
-				manifests, err := filepath.Glob(filepath.Join(h.parent, p.String(), "*"+manifest.Suffix))
+				manifests, err := filepath.Glob(filepath.Join(h.parent, p.String(), sidecar.Manifest.Name))
 				for _, name := range manifests { // A rewrite first removes its segments from the manifest, and Apache Kafka has none.
 					h.must(os.Remove(name))
 				}

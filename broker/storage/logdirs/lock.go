@@ -5,6 +5,7 @@ import (
 	"fmt"
 	iofs "io/fs"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
@@ -30,12 +31,9 @@ func (d *Dirs) lockDir(dir *directory) error {
 	return d.checkWritable(dir)
 }
 
-// probeFile is created and removed in each directory at startup.
-const probeFile = "kvorum-writable.tmp"
-
 // checkWritable verifies that files can be created in a directory before anything depends on it. A full disk does not count as a failure.
 func (d *Dirs) checkWritable(dir *directory) error {
-	path := d.o.FS.PathJoin(dir.Path, probeFile)
+	path := d.o.FS.PathJoin(dir.Path, sidecar.WriteProbe.Name)
 	f, err := vfs.Create(d.o.FS, path)
 	if err == nil {
 		err = errors.Join(f.Close(), d.o.FS.Remove(path))

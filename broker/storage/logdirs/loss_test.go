@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -247,7 +248,7 @@ func TestAMissingDirectoryIsExpected(t *testing.T) {
 		"kill before a checkpoint": func(w *watched) { w.stop(false) },
 		"written by an earlier release": func(w *watched) {
 			w.stop(true)
-			w.must(os.Remove(filepath.Join(w.root, inventoryFile)))
+			w.must(os.Remove(filepath.Join(w.root, sidecar.Inventory.Name)))
 		},
 	} {
 		w := newWatched(t)
@@ -363,7 +364,7 @@ func TestAProgramThatIgnoresTheSegmentListRemovesIt(t *testing.T) {
 func TestInventorySurvivesTornLinesAndStaysSmall(t *testing.T) {
 	dir := t.TempDir()
 	text := "start 5\nadd a-0 " + topicA.String() + " 7\nadd b-0 " + topicA.String() + " 8\nremove a-0\nadd c-0 qg"
-	if err := os.WriteFile(filepath.Join(dir, inventoryFile), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, sidecar.Inventory.Name), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	inv, _, err := readInventory(vfs.Default, dir)

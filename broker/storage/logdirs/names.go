@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
@@ -70,4 +71,9 @@ func dirName(p kafka.TopicPartition, kind dirKind, id kafka.UUID) string {
 	}
 	tail := fmt.Sprintf("-%d.%s%s", p.Partition, hex.EncodeToString(id[:]), dirSuffixes[kind])
 	return p.Topic[:min(len(p.Topic), maxDirName-len(tail))] + tail
+}
+
+// sidecars returns a log directory, or the subdirectory with the given name, for access to kvorum's own files.
+func (d *Dirs) sidecars(dir *directory, name string) sidecar.Dir {
+	return sidecar.Dir{FS: d.o.FS, Path: d.o.FS.PathJoin(dir.Path, name)}
 }

@@ -3,20 +3,16 @@ package logdirs
 import (
 	"slices"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
-	"kvorum/internal/vfs"
 )
 
 // A purge is not in the metadata log. Each broker remembers the latest ones, for the deletions that it has yet to apply and for the brokers that were down.
 
 const (
-	// purgedFile lists the purged topics in a log directory, oldest first (docs/internals/formats/partition-directory.md).
-	purgedFile = "kvorum-purged-topics"
 	// MaxPurged is the number of purged topics that the broker remembers. An older purge that a broker has missed ends with the restore window.
 	MaxPurged = 1000
-	// maxPurgedFile is enough for MaxPurged entries.
-	maxPurgedFile = 128 << 10
 )
 
 // PurgedTopic is the purge of one deletion of a topic. A restored topic keeps its ID, so the ID alone does not identify a deletion.
@@ -89,7 +85,7 @@ func (d *Dirs) PurgedTopics() Purges {
 // loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
 func (d *Dirs) loadPurged(dir *directory) {
 	var topics Purges
-	text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(dir.Path, purgedFile), maxPurgedFile)
+	text, err := d.sidecars(dir, "").Read(sidecar.PurgedTopics)
 	if err != nil {
 		return
 	}
@@ -113,7 +109,7 @@ func (d *Dirs) savePurged() {
 		if !changed || dir.offline() != nil {
 			continue
 		}
-		if err := d.writeJSON(d.o.FS.PathJoin(dir.Path, purgedFile), d.PurgedTopics(), true); err != nil {
+		if err := d.sidecars(dir, "").Store(sidecar.PurgedTopics, d.PurgedTopics()); err != nil {
 			d.checkFsync(dir, err)
 			d.o.Logger.Warn("cannot save the list of purged topics", "path", dir.Path, "error", err)
 		}

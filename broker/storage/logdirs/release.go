@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
-	"kvorum/broker/storage/wal"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/release"
 	"kvorum/internal/vfs"
 )
@@ -13,7 +13,7 @@ import (
 // releaseMarks returns the empty files that require a release after 0.9.0. Every earlier release parses the names as two copies of one partition, and fails
 // to start with an error that shows the name. Apache Kafka ignores files in a log directory.
 func releaseMarks(r release.Release) []string {
-	prefix := "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-" + (r - 1).String()
+	prefix := sidecar.ReleaseMark.With((r - 1).String())
 	return []string{prefix + "-0", prefix + "-00"}
 }
 
@@ -47,7 +47,7 @@ func (d *Dirs) requireRelease(dir *directory, r release.Release, note string, lo
 		_, err := d.o.FS.Stat(path)
 		switch wanted := r > release.V090 && slices.Contains(releaseMarks(r), name); {
 		case wanted && errors.Is(err, fs.ErrNotExist):
-			changed, err = true, wal.CreateEmpty(d.o.FS, path)
+			changed, err = true, d.sidecars(dir, "").Create(name)
 		case !wanted && err == nil && lower:
 			changed, err = true, d.o.FS.Remove(path)
 		case errors.Is(err, fs.ErrNotExist):

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/storage/wal"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/release"
 	"kvorum/internal/vfs"
 )
@@ -37,7 +37,7 @@ func TestMarkOfALaterReleaseStopsThisOne(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
 	o := dirsOptions(t, vfs.Default, path)
 	for _, name := range releaseMarks(release.Current + 1) {
-		if err := wal.CreateEmpty(vfs.Default, filepath.Join(path, name)); err != nil {
+		if err := logfile.Write(vfs.Default, filepath.Join(path, name), nil); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
@@ -20,10 +21,6 @@ import (
 // deletes the directory in either case.
 
 const (
-	// retainedFile is the metadata file in the directory of a retained log (docs/internals/formats/partition-directory.md).
-	retainedFile = "kvorum-deleted"
-	// maxRetainedFile limits how much of retainedFile is read. Topic configs make up most of the file.
-	maxRetainedFile = 1 << 20
 	// retainedPersistMs is how often the remaining retention time is persisted. After a restart, the countdown resumes from the persisted value.
 	retainedPersistMs = 3_600_000
 	// retainedSyncBudgetMs limits the time per second spent on fsyncing retained logs, unless a restore is waiting for them. A topic with thousands of
@@ -36,7 +33,7 @@ const (
 	maxRetained = 20_000
 )
 
-// retainedMetadata is the content of retainedFile. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
+// retainedMetadata is the content of sidecar.RetainedLog. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
 // file behind in a restored log, and Name prevents that file from applying to a later deletion.
 type retainedMetadata struct {
 	RetainedLog
@@ -101,7 +98,7 @@ type retainedEntry struct {
 	persistedMs int64
 	detaching   bool // being restored or deleted, and about to leave Dirs.retained
 	partition   kafka.TopicPartition
-	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in retainedFile.
+	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in sidecar.RetainedLog.
 	promised, promiseSaved bool
 }
 
@@ -209,32 +206,16 @@ func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
 // writeRetainedFile writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
 // survive a power loss only if sync is true.
 func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error {
-	return d.writeJSON(d.o.FS.PathJoin(k.parent.Path, k.name, retainedFile), retainedMetadata{k.RetainedLog, name, k.promised}, sync)
-}
-
-// writeJSON writes a small file. If sync is true, it replaces the file atomically and durably.
-func (d *Dirs) writeJSON(path string, content any, sync bool) error {
-	text, err := textsum.Marshal(content)
-	if err != nil {
-		return err
-	}
+	store := d.sidecars(k.parent, k.name).StoreUnsynced
 	if sync {
-		return vfs.Replace(d.o.FS, path, text)
+		store = d.sidecars(k.parent, k.name).Store
 	}
-	f, err := vfs.Create(d.o.FS, path)
-	if err == nil {
-		_, err = f.Write(text)
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		_ = d.o.FS.Remove(path) // A partial file would be unreadable. The file may not exist.
-	}
-	return err
+	return store(sidecar.RetainedLog, retainedMetadata{k.RetainedLog, name, k.promised})
 }
 
 // readRetained reads the metadata file of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
 func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
-	text, err := vfs.ReadStart(fs, fs.PathJoin(logDir, name, retainedFile), maxRetainedFile)
+	text, err := sidecar.Dir{FS: fs, Path: fs.PathJoin(logDir, name)}.Read(sidecar.RetainedLog)
 	// A failed write or a power loss can leave an empty file. It has no promise, because a promise is written atomically.
 	if errors.Is(err, iofs.ErrNotExist) || err == nil && len(text) == 0 {
 		return nil, nil
@@ -433,8 +414,8 @@ func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 		d.diskError(parent, fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err))
 		return nil
 	}
-	for _, file := range []string{retainedFile, strayFile} {
-		if err := fs.Remove(fs.PathJoin(parent.Path, name, file)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
+	for _, file := range []string{sidecar.RetainedLog.Name, sidecar.StrayLog.Name} {
+		if err := d.sidecars(parent, name).Remove(file); err != nil {
 			d.o.Logger.Warn("restored a log but could not remove its metadata file", "path", fs.PathJoin(parent.Path, name, file), "error", err)
 		}
 	}

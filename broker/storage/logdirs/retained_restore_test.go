@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -79,7 +80,7 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 			err = mem.MkdirAll(mem.PathJoin(dir.Path, name), 0o755)
 		}
 		if err == nil {
-			err = vfs.Replace(mem, mem.PathJoin(dir.Path, name, retainedFile), text)
+			err = vfs.Replace(mem, mem.PathJoin(dir.Path, name, sidecar.RetainedLog.Name), text)
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -11,19 +11,14 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
-	"kvorum/internal/vfs"
 )
 
 // A stray is a partition directory that the broker keeps but does not serve. Dirs lists the strays and performs what package strays or an operator
 // decides: it removes a stray, turns it into the retained log of a deleted topic, or makes it current again when its topic is adopted.
 
 const (
-	// strayFile is the description in the directory of a stray (docs/internals/formats/partition-directory.md).
-	strayFile = "kvorum-stray"
-	// maxStrayFile is far above the longest description, whose variable parts are two names.
-	maxStrayFile = 4096
 	// strayIDBytes is the length of the hash in an ID, as for set-aside records.
 	strayIDBytes = 8
 )
@@ -31,7 +26,7 @@ const (
 // ErrNoStray is returned for a stray that does not exist, or that is being removed or adopted.
 var ErrNoStray = errors.New("stray log not found")
 
-// strayMetadata is the content of strayFile. It has what the log directory's checkpoints had, because they drop a partition that becomes a stray.
+// strayMetadata is the content of sidecar.StrayLog. It has what the log directory's checkpoints had, because they drop a partition that becomes a stray.
 type strayMetadata struct {
 	// Name is the name of the directory. A file with another name is left from an earlier time as a stray.
 	Name string `json:"name"`
@@ -75,7 +70,7 @@ func (d *Dirs) describeAsStray(e *logEntry, name string) strayMetadata {
 	} else if e.incomplete {
 		m.Reason = deletion.StrayIncomplete
 	}
-	if err := d.writeJSON(d.o.FS.PathJoin(e.parent.Path, e.name, strayFile), m, false); err != nil {
+	if err := d.sidecars(e.parent, e.name).StoreUnsynced(sidecar.StrayLog, m); err != nil {
 		d.o.Logger.Warn("cannot write the description of a stray log", "partition", e.partition.String(), "error", err)
 	}
 	return m
@@ -85,7 +80,7 @@ func (d *Dirs) describeAsStray(e *logEntry, name string) strayMetadata {
 func (d *Dirs) loadStray(e *logEntry) {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	var m strayMetadata
-	if text, err := vfs.ReadStart(d.o.FS, d.o.FS.PathJoin(path, strayFile), maxStrayFile); err != nil || textsum.Unmarshal(text, &m) != nil || m.Name != e.name {
+	if d.sidecars(e.parent, e.name).Load(sidecar.StrayLog, &m) != nil || m.Name != e.name {
 		m = strayMetadata{Name: e.name, Topic: e.partition.Topic, Reason: deletion.StrayUnknown, HighWatermark: kafka.NoOffset}
 		if info, err := d.o.FS.Stat(path); err == nil {
 			m.CreatedMs = info.ModTime().UnixMilli()
@@ -104,7 +99,7 @@ func (d *Dirs) strayAtStartup(e *logEntry, reason deletion.StrayReason) error {
 	}
 	m := strayMetadata{Name: dirName(e.partition, stray, id), Topic: e.partition.Topic, Reason: reason, CreatedMs: d.wallMs(), HighWatermark: kafka.NoOffset}
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
-	_ = d.writeJSON(d.o.FS.PathJoin(path, strayFile), m, false) // see describeAsStray
+	_ = d.sidecars(e.parent, e.name).StoreUnsynced(sidecar.StrayLog, m) // see describeAsStray
 	if err := d.o.FS.Rename(path, d.o.FS.PathJoin(e.parent.Path, m.Name)); err != nil {
 		return fmt.Errorf("rename %s to a stray: %w", path, err)
 	}
@@ -247,7 +242,7 @@ func (d *Dirs) updateStray(s *strayEntry, change func(*strayMetadata)) error {
 	}
 	m := s.strayMetadata
 	change(&m)
-	if err := d.writeJSON(d.o.FS.PathJoin(d.strayPath(s), strayFile), m, true); err != nil {
+	if err := (sidecar.Dir{FS: d.o.FS, Path: d.strayPath(s)}).Store(sidecar.StrayLog, m); err != nil {
 		d.checkFsync(s.parent, err)
 		return fmt.Errorf("update the description of %s: %w", d.strayPath(s), err)
 	}

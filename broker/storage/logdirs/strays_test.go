@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -118,7 +119,7 @@ func TestDoubtfulDirectoriesBecomeStraysAtStartup(t *testing.T) {
 	for _, path := range []string{"/a/f-0.01-future", "/b/f-0.02-future", "/a/r-0.03-delete", "/a/s-0.04-stray"} {
 		mustSucceed(t, mem.MkdirAll(path, 0o755))
 	}
-	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+retainedFile, []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
+	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+sidecar.RetainedLog.Name, []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 	d := reopen(t, mustOpenDirs(t, o))
 	all := d.InspectStrays()
 	if len(all) != 3 || all[0].Stray.Reason != deletion.StrayFuture || all[1].Topic != "r" || all[2].Stray.Reason != deletion.StrayUnknown {
@@ -193,16 +194,16 @@ func TestOutdatedPurgeSparesALaterDeletion(t *testing.T) {
 func TestFailedWriteLeavesNoMetadataFile(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	full := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, retainedFile) {
+		if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, sidecar.RetainedLog.Name) {
 			return syscall.ENOSPC
 		}
 		return nil
 	}))
 	d := mustOpenDirs(t, dirsOptions(t, full, "/a"))
-	if err := d.writeJSON("/a/"+retainedFile, retainedMetadata{}, false); !errors.Is(err, syscall.ENOSPC) {
+	if err := d.sidecars(d.dirs[0], "").StoreUnsynced(sidecar.RetainedLog, retainedMetadata{}); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("got %v, want ENOSPC", err)
 	}
-	if _, err := mem.Stat("/a/" + retainedFile); err == nil {
+	if _, err := mem.Stat("/a/" + sidecar.RetainedLog.Name); err == nil {
 		t.Error("the file remains")
 	}
 }
@@ -212,7 +213,7 @@ func TestRemoveDeletedLogsWhatItSkips(t *testing.T) {
 	files := map[string]string{"empty": "", "corrupt": "{", "held": `{"topic_id":"` + topicA.String() + `","promised":true}`}
 	for topic, text := range files {
 		dir := "/a/" + topic + "-0.01-delete"
-		mustSucceed(t, mem.MkdirAll(dir, 0o755), vfs.Replace(mem, dir+"/"+retainedFile, []byte(text)))
+		mustSucceed(t, mem.MkdirAll(dir, 0o755), vfs.Replace(mem, dir+"/"+sidecar.RetainedLog.Name, []byte(text)))
 	}
 	var logged bytes.Buffer
 	mustSucceed(t, RemoveDeleted(mem, "/a", slog.New(slog.NewTextHandler(&logged, nil))))

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -78,7 +79,7 @@ func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
 	var failedWrites int
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, inventoryFile) {
+		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, sidecar.Inventory.Name) {
 			failedWrites++
 			return syscall.ENOSPC
 		}

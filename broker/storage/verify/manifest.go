@@ -1,8 +1,6 @@
 package verify
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -13,8 +11,8 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -31,7 +29,7 @@ func LogDirectory(fs vfs.FS, dir string) ([]Finding, error) {
 			return nil, err
 		}
 	}
-	for _, f := range sealedFiles {
+	for _, f := range sidecar.All {
 		if err := v.sealed(names, f); err != nil {
 			return nil, err
 		}
@@ -39,34 +37,19 @@ func LogDirectory(fs vfs.FS, dir string) ([]Finding, error) {
 	return v.report.Findings, nil
 }
 
-// sealedFile is a file with a checksum trailer. It is in the subdirectories whose names have the given suffix, or else in the log directory.
-type sealedFile struct {
-	dirSuffix, name string
-	isJSON          bool
-}
-
-var sealedFiles = []sealedFile{
-	{"", "kvorum-isr-journal", false}, {"", "kvorum-purged-topics", true}, {"", "kvorum-set-aside-ages", true}, {"", "kvorum-remote-deleted-topics", true},
-	{"-delete", "kvorum-deleted", true}, {"-stray", "kvorum-stray", true},
-}
-
-func (f sealedFile) check(data []byte) error {
-	_, err := textsum.Check(data)
-	if err == nil && (f.isJSON && !json.Valid(data) || !f.isJSON && !(bytes.HasPrefix(data, []byte("0\n")) && bytes.HasSuffix(data, []byte("\n")))) {
-		return checkpoint.ErrCorrupt
+// sealed checks every instance of a file that has a checksum trailer, and is in the log directory or in the directory of a deleted or stray log.
+func (v *verifier) sealed(names []string, f *sidecar.File) error {
+	if !f.Sealed() {
+		return nil
 	}
-	return err
-}
-
-// sealed checks every instance of a file.
-func (v *verifier) sealed(names []string, f sealedFile) error {
+	dirSuffix := map[sidecar.Place]string{sidecar.InDeleted: "-delete", sidecar.InStray: "-stray"}[f.Place]
 	for _, name := range names {
-		if f.dirSuffix != "" && strings.HasSuffix(name, f.dirSuffix) {
-			name = v.fs.PathJoin(name, f.name)
-		} else if name != f.name {
+		if dirSuffix != "" && strings.HasSuffix(name, dirSuffix) {
+			name = v.fs.PathJoin(name, f.Name)
+		} else if name != f.Name {
 			continue
 		}
-		if err := v.checkFile(name, f.check); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if err := v.checkFile(name, f.Check); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -67,7 +68,7 @@ func Partition(fs vfs.FS, dir string) (Report, error) {
 			err = v.segment(base)
 		case ok && suffix == logfile.Snapshot:
 			err = v.checkFile(name, func(data []byte) error { _, err := v.manifest.ParseSnapshot(base, data); return err })
-		case ok && suffix == logfile.History:
+		case ok && sidecar.ProducerHistory.Matches(name):
 			err = v.checkFile(name, func(data []byte) error { _, err := v.manifest.ParseHistory(base, data); return err })
 		}
 		if err != nil {

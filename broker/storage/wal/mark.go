@@ -5,38 +5,28 @@ import (
 	"io/fs"
 	"slices"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 )
 
 // DirName is the subdirectory of a log directory that holds the WAL files. Apache Kafka fails to start if a log directory has a subdirectory that is not
 // named after a partition.
-const DirName = "kvorum-wal"
+var DirName = sidecar.WAL.Name
 
 // markFiles are empty files in the log directory. kvorum versions without a WAL ignore DirName, but they parse these names as two copies of one
 // partition, and fail to start. Their error message contains the name, so the name says what to do. No topic name contains '+'.
-var markFiles = []string{markPrefix + "-0", markPrefix + "-00"}
-
-const markPrefix = DirName + "+DO-NOT-REMOVE+run-kvorum-storage-replay"
+var markFiles = []string{sidecar.WALMark.With("0"), sidecar.WALMark.With("00")}
 
 // PinFile keeps the mark files in a log directory that has no WAL, because the cluster uses another feature that those versions lack. It holds an
 // explanation for the operator.
-const PinFile = "kvorum-required-release"
+var PinFile = sidecar.RequiredRelease.Name
 
 // IsMark reports whether an entry of a log directory belongs to the WAL.
 func IsMark(name string) bool { return name == DirName || slices.Contains(markFiles, name) }
 
-// CreateEmpty creates an empty file. Its name is durable once the directory has been synced.
-func CreateEmpty(fsys vfs.FS, path string) error {
-	f, err := vfs.Create(fsys, path)
-	if err != nil {
-		return err
-	}
-	return f.Close()
-}
-
 func createMarkFiles(fsys vfs.FS, logDir string) error {
 	for _, name := range markFiles {
-		if err := CreateEmpty(fsys, fsys.PathJoin(logDir, name)); err != nil {
+		if err := (sidecar.Dir{FS: fsys, Path: logDir}).Create(name); err != nil {
 			return err
 		}
 	}

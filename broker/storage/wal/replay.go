@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 )
 
@@ -27,7 +28,7 @@ type ReplayOptions struct {
 }
 
 // SetAsidePrefix starts the names of corrupt WAL files that were set aside.
-const SetAsidePrefix = DirName + "-corrupt-"
+var SetAsidePrefix = sidecar.CorruptWAL.With("")
 
 // Report is the result of Replay.
 type Report struct {

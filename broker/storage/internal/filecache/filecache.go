@@ -50,6 +50,7 @@ func (c *Cache) OverLimit() bool { return c.Open() > c.limit }
 // File is a handle to a file that is opened on demand. It is safe for concurrent use.
 type File struct {
 	cache *Cache
+	fs    vfs.FS
 
 	path atomic.Pointer[string] // written with mu held; Name reads it without mu
 
@@ -67,14 +68,17 @@ type File struct {
 func (c *Cache) FS() vfs.FS { return c.fs }
 
 // File returns a new handle for a path, without any file I/O.
-func (c *Cache) File(path string) *File {
-	h := &File{cache: c}
+func (c *Cache) File(path string) *File { return c.FileIn(c.fs, path) }
+
+// FileIn is like File, but accesses the file through a view of the cache's file system.
+func (c *Cache) FileIn(view vfs.FS, path string) *File {
+	h := &File{cache: c, fs: view}
 	h.path.Store(&path)
 	return h
 }
 
 // FS returns the file system that contains the file.
-func (h *File) FS() vfs.FS { return h.cache.fs }
+func (h *File) FS() vfs.FS { return h.fs }
 
 // Name returns the current path of the file.
 func (h *File) Name() string { return *h.path.Load() }
@@ -87,7 +91,7 @@ func (h *File) Acquire() (vfs.File, error) {
 		return nil, ErrGone
 	}
 	if h.f == nil {
-		f, err := vfs.OpenReadWrite(h.cache.fs, h.Name())
+		f, err := vfs.OpenReadWrite(h.fs, h.Name())
 		if err != nil {
 			return nil, fmt.Errorf("open %s: %w", h.Name(), err)
 		}
@@ -172,7 +176,7 @@ func (h *File) Reopen() {
 func (h *File) Rename(path string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err := h.cache.fs.Rename(h.Name(), path); err != nil {
+	if err := h.fs.Rename(h.Name(), path); err != nil {
 		return err
 	}
 	h.path.Store(&path)
@@ -194,7 +198,7 @@ func (h *File) Contents() ([]byte, error) {
 	if h.gone {
 		return nil, ErrGone
 	}
-	return logfile.ReadChecked(h.cache.fs, h.Name(), math.MaxInt64)
+	return logfile.ReadChecked(h.fs, h.Name(), math.MaxInt64)
 }
 
 // Truncate truncates the file to size bytes.
@@ -205,7 +209,7 @@ func (h *File) Truncate(size int64) error {
 	defer h.Release()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f, err := vfs.Truncate(h.cache.fs, h.f, h.Name(), size)
+	f, err := vfs.Truncate(h.fs, h.f, h.Name(), size)
 	if f != h.f {
 		h.stale = append(h.stale, h.f)
 		h.f = f

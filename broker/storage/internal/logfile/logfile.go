@@ -21,8 +21,6 @@ const (
 	TimeIndex = ".timeindex"
 	TxnIndex  = ".txnindex"
 	Snapshot  = ".snapshot"
-	// History marks a kvorum-specific file that accompanies a snapshot and contains each producer's last five batches.
-	History = ".batches"
 
 	// Deleted marks a file that was removed from the log and awaits deletion.
 	Deleted = ".deleted"

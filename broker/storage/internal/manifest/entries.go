@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
 )
@@ -87,12 +88,12 @@ func (m *Manifest) ParseSnapshot(at kafka.Offset, data []byte) ([]producer.Entry
 
 // SetHistory records the checksum of a snapshot's history file.
 func (m *Manifest) SetHistory(at kafka.Offset, data []byte) {
-	m.set(logfile.Name(at, logfile.History), fmt.Sprint(index.SumOf(data).CRC))
+	m.set(sidecar.ProducerHistory.At(at), fmt.Sprint(index.SumOf(data).CRC))
 }
 
 // ParseHistory is like ParseSnapshot for a history file.
 func (m *Manifest) ParseHistory(at kafka.Offset, data []byte) ([]producer.Entry, error) {
-	return m.parseProducers(logfile.Name(at, logfile.History), data, producer.ParseHistory)
+	return m.parseProducers(sidecar.ProducerHistory.At(at), data, producer.ParseHistory)
 }
 
 func (m *Manifest) parseProducers(name string, data []byte, parse func([]byte) ([]producer.Entry, error)) ([]producer.Entry, error) {
@@ -106,7 +107,7 @@ func (m *Manifest) parseProducers(name string, data []byte, parse func([]byte) (
 // DeleteSnapshot is like Delete for a snapshot and its history file.
 func (m *Manifest) DeleteSnapshot(at kafka.Offset) {
 	m.Delete(logfile.Name(at, logfile.Snapshot))
-	m.Delete(logfile.Name(at, logfile.History))
+	m.Delete(sidecar.ProducerHistory.At(at))
 }
 
 // Revision returns a revision that a file has durably reached, or 0.

@@ -17,19 +17,13 @@ import (
 	"sync"
 
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
-// Suffix follows the generation in the file's name. It ends in .deleted so that Apache Kafka and earlier releases remove the file when they open a log.
-const Suffix = ".manifest" + logfile.Deleted
-
-const (
-	// slack is how many obsolete lines the file may have, beyond one per entry, before Compact rewrites it.
-	slack = 64
-	// maxFile limits how much of the file is read. It is enough for 500,000 segments.
-	maxFile = 256 << 20
-)
+// slack is how many obsolete lines the file may have, beyond one per entry, before Compact rewrites it.
+const slack = 64
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -56,7 +50,7 @@ func New(fs vfs.FS, dir string) *Manifest { return &Manifest{fs: fs, dir: dir} }
 
 // Read reads the manifest of a directory that has the given files. It skips invalid lines.
 func Read(fs vfs.FS, dir string, names []string) (*Manifest, error) {
-	m := &Manifest{fs: fs, dir: dir, generations: logfile.Offsets(names, Suffix)}
+	m := &Manifest{fs: fs, dir: dir, generations: sidecar.Manifest.Offsets(names)}
 	if len(m.generations) == 0 {
 		return m, nil
 	}
@@ -93,7 +87,7 @@ type content struct {
 
 func (m *Manifest) read() (content, error) {
 	generation := m.generation()
-	text, err := logfile.ReadChecked(m.fs, m.path(generation), maxFile)
+	text, err := logfile.ReadChecked(m.fs, m.path(generation), sidecar.Manifest.MaxBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return content{}, fmt.Errorf("read %s: %w", m.path(generation), err)
 	}
@@ -127,7 +121,7 @@ func (m *Manifest) generation() kafka.Offset {
 }
 
 func (m *Manifest) path(generation kafka.Offset) string {
-	return m.fs.PathJoin(m.dir, logfile.Name(generation, Suffix))
+	return m.fs.PathJoin(m.dir, sidecar.Manifest.At(generation))
 }
 
 func (m *Manifest) get(name string) string {

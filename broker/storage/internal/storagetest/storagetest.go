@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -109,7 +109,7 @@ func ReadAll[S Slice](t testing.TB, l Log[S], maxBytes int) []byte {
 func RemoveManifest(t testing.TB, fsys vfs.FS, dir string) {
 	t.Helper()
 	for _, name := range ListAll(t, fsys, dir) {
-		if !strings.HasSuffix(name, manifest.Suffix) {
+		if !sidecar.Manifest.Matches(name) {
 			continue
 		}
 		if err := fsys.Remove(fsys.PathJoin(dir, name)); err != nil {

@@ -1,0 +1,183 @@
+package storage
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/wal"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/watched"
+)
+
+// Creating a log does no disk I/O, because a topic may have thousands of partitions. Each of these steps happens only when it is needed:
+//
+//	NewEmpty       The log exists in memory.
+//	create         Creates the directory and partition.metadata without an fsync. It runs
+//	               shortly afterwards in the background, or as part of the first append.
+//	first append   Fsyncs partition.metadata and its name, then creates the segment file.
+//	               startAt does the same for a follower that starts at a later offset.
+//	first Flush    Fsyncs the directory's entries and the directory's own name before the
+//	               recovery point advances past the log start offset.
+//
+// A crash before the first append may leave no directory, or one without a topic ID. Such a directory has no records, so logdirs.Dirs.Stray deletes it and
+// the log is created again. A record never reaches the disk before the topic ID does. Otherwise a power loss could turn the only surviving copy of
+// acknowledged records into a stray.
+
+// partitionDir is the directory of a log. All of the log's file I/O goes through its FS, which feeds the stall detection of the disk.
+type partitionDir struct {
+	sidecar.Dir
+	name      string // the last element of Path
+	partition kafka.TopicPartition
+	topicID   kafka.TopicID
+	files     *Files
+	wal       *wal.WAL
+	logger    *slog.Logger
+	rebuilds  *atomic.Int64 // may be nil
+	// manifest has the expected sizes and checksums of the files. Open replaces it before the log is shared.
+	manifest *manifest.Manifest
+
+	// appendWait and flushWait track the running append and the running calls of CompleteFlush. They are separate because appends to the page cache
+	// continue while an fsync hangs.
+	appendWait, flushWait watched.Wait
+
+	// The remaining fields tell what is not durable yet. Log.appending guards them.
+
+	uncreated bool // The directory does not exist.
+	newDir    bool // The directory's own name or its partition.metadata may not be fsynced.
+	idSynced  bool // persistTopicID has fsynced partition.metadata, so Flush need not.
+	newFiles  bool // The directory has entries that are not fsynced.
+}
+
+func newPartitionDir(o Options) *partitionDir {
+	d := &partitionDir{
+		name: o.Files.FS().PathBase(o.Dir), partition: o.Partition, topicID: o.TopicID, files: o.Files, wal: o.WAL, logger: o.Logger, rebuilds: o.Rebuilds,
+	}
+	if d.logger == nil {
+		d.logger = slog.New(slog.DiscardHandler)
+	}
+	d.Dir = sidecar.Dir{FS: watched.Wrap(o.Files.FS(), o.Disk, &d.appendWait, &d.flushWait), Path: o.Dir}
+	d.manifest = manifest.New(d.FS, d.Path)
+	d.manifest.StartAt(o.NowMs)
+	return d
+}
+
+// file returns a handle for a file in the directory, without any file I/O.
+func (d *partitionDir) file(name string) *filecache.File { return d.files.FileIn(d.FS, d.At(name)) }
+
+// releaseWAL must succeed before the log's segments change other than by an append (see wal.WAL.Release).
+func (d *partitionDir) releaseWAL() error { return d.wal.Release(d.name) }
+
+// create creates the directory of a new log, unless it exists.
+func (d *partitionDir) create() error {
+	if !d.uncreated {
+		return nil
+	}
+	if err := d.releaseWAL(); err != nil { // An earlier log of this name is removed even if its release fails.
+		return err
+	}
+	if err := d.FS.MkdirAll(d.Path, 0o755); err != nil {
+		return fmt.Errorf("create the directory of %s: %w", d.partition, err)
+	}
+	if err := checkpoint.WriteTopicID(d.FS, d.Path, d.topicID); err != nil {
+		return err
+	}
+	d.uncreated = false
+	return nil
+}
+
+// persistTopicID creates the directory if necessary, and makes partition.metadata and its name durable. It must precede the creation of the first
+// segment file.
+func (d *partitionDir) persistTopicID() error {
+	if err := d.create(); err != nil || !d.newDir || d.idSynced {
+		return err
+	}
+	if err := checkpoint.SyncTopicID(d.FS, d.Path); err != nil {
+		return err
+	}
+	if err := d.Sync(); err != nil {
+		return err
+	}
+	d.idSynced = true
+	return nil
+}
+
+// CreateDir creates the directory of a new log if it does not exist yet.
+func (l *Log) CreateDir() error {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil || !l.dir.uncreated {
+		return err
+	}
+	if err := l.dir.create(); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// prepare creates the files that the first append to the first segment needs. l.appending must be held.
+func (l *Log) prepare() error {
+	l.dir.newFiles = true
+	if err := l.dir.persistTopicID(); err != nil {
+		return err
+	}
+	first := l.active().log
+	if _, err := first.Acquire(); err != nil { // This creates the file, which must exist before the inventory lists it.
+		return err
+	}
+	first.Release()
+	l.segmentCreated()
+	return nil
+}
+
+// segmentCreated tells the owner that the log has a segment file, possibly its first.
+func (l *Log) segmentCreated() {
+	if l.options.FirstSegment != nil {
+		l.options.FirstSegment(l)
+	}
+}
+
+// fresh reports whether the log has never been appended to and has no segment file, so that it has nothing to make durable. l.appending must be held.
+func (l *Log) fresh() bool { return l.active().prepare != nil }
+
+// DirCreated reports whether the log's directory has been created.
+func (l *Log) DirCreated() bool {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	return !l.dir.uncreated
+}
+
+// restoreFile durably writes a small file unless it has the given content.
+func (d *partitionDir) restoreFile(name string, content []byte) error {
+	found, err := logfile.Read(d.FS, d.At(name))
+	if err == nil && bytes.Equal(found, content) || vfs.Exhausted(err) {
+		return err
+	}
+	d.logRebuild(d.At(name), err)
+	return vfs.Replace(d.FS, d.At(name), content)
+}
+
+// logRebuild logs and counts the rebuild of a corrupt file.
+func (d *partitionDir) logRebuild(path string, cause error) {
+	d.logger.Warn("rebuilding corrupt file", "partition", d.partition.String(), "file", path, "error", cause)
+	d.countRebuild()
+}
+
+// logIndexRebuild is like logRebuild for an index.
+func (d *partitionDir) logIndexRebuild(path string, cause error) {
+	d.logger.Warn("rebuilding corrupt index", "partition", d.partition.String(), "file", path, "error", cause)
+	d.countRebuild()
+}
+
+func (d *partitionDir) countRebuild() {
+	if d.rebuilds != nil {
+		d.rebuilds.Add(1)
+	}
+}
