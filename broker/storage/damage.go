@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -171,29 +172,22 @@ func (l *Log) dropCorruptMarkers() error {
 	return l.corruptMarkers.Take(func(at kafka.Offset) bool { _, needed := l.CorruptionAt(at); return !needed }).Remove()
 }
 
-// restoreCorruptions examines the marked offsets that loading the log has not explained, and removes the markers of those that are intact.
-func (l *Log) restoreCorruptions() error {
-	all := *l.segments.Load()
-	for _, at := range l.corruptMarkers.All() {
-		if i := floor(all, at); i >= 0 && at < l.LogEnd() {
-			if err := l.restoreCorruption(all[i], at); err != nil {
-				return err
-			}
-		}
-	}
-	return l.dropCorruptMarkers()
-}
-
-func (l *Log) restoreCorruption(s *segment, marked kafka.Offset) error {
-	if _, known := s.corruptionAt(marked); known {
-		return nil
-	}
-	found, err := l.examine(l.stateOf(s), examination{from: marked, missing: []kafka.Offset{marked}})
-	l.addCorruptions(s, found)
-	return err
-}
-
 // missingError describes batches that are missing from a file.
 func missingError(path string, from batchscan.Cursor, to kafka.Offset) error {
 	return batchscan.Errorf(path, from.Position, batch.ErrCorrupt, "disappeared (offsets %d to %d)", from.Offset, to-1)
+}
+
+// rollPastCorruption rolls a new segment if the active segment is corrupt. New records can then be read, and the next startup can find the log end
+// offset, even after a crash. A full disk must not prevent reads, so in that case the roll is left to the next append.
+func (l *Log) rollPastCorruption(nowMs int64) error {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	s := l.active()
+	if l.check() != nil || !s.corrupt() || l.LogEnd() <= s.base {
+		return nil
+	}
+	if _, err := l.roll(l.LogEnd(), nowMs); err != nil && !vfs.Exhausted(err) {
+		return err
+	}
+	return nil
 }

@@ -46,8 +46,8 @@ func parseDeletionsName(name string) (deletionsFile, bool) {
 	return deletionsFile{name: name, state: note.State, sequence: sequence}, deletionsName(note.State, sequence) == name
 }
 
-// loadDeletions reads the deletion state of a log that is being opened, and corrects the checkpointed log start offset with it.
-func (l *Log) loadDeletions(names []string, all []*segment) error {
+// loadDeletions reads the deletion state of a log that is being opened.
+func (l *Log) loadDeletions(names []string) error {
 	file := &l.deletions.file
 	for _, name := range names {
 		found, ok := parseDeletionsName(name)
@@ -63,27 +63,8 @@ func (l *Log) loadDeletions(names []string, all []*segment) error {
 			}
 		}
 	}
-	if file.name == "" {
-		return nil
-	}
-	s, o := file.state, &l.options
-	l.deletions.state.Store(&s)
-	// A stored offset below the first segment belongs to a tiered log or to one that has lost segments, and loadStart tells them apart by the checkpoint.
-	if o.LogStart > 0 || len(all) == 0 || s.Start >= all[0].base {
-		o.LogStart = s.Start
-		l.producers.Clear(s.Start)
-	}
+	l.deletions.state.Store(new(file.state))
 	return nil
-}
-
-// verifyStartFile replaces the offset in the name of the start file, which has no checksum, with the stored state's. After a crash during a restart from
-// remote storage, the state is the older of the two. The leader epochs then no longer reach back to it.
-func (l *Log) verifyStartFile() error {
-	file, epochs := l.deletions.file, l.epochs.All()
-	if file.name == "" || file.state.Start < l.savedStart() && (len(epochs) == 0 || epochs[0].Start > file.state.Start) {
-		return nil
-	}
-	return l.saveStart(file.state.Start)
 }
 
 // storeBesideStartFile makes sure that a log with a start file also has a stored state, even an empty one, to verify that file with. l.appending must be

@@ -43,43 +43,6 @@ func (l *Log) assign(epoch kafka.LeaderEpoch, start kafka.Offset) {
 	l.newEpochs = l.epochs.Assign(epoch, start) || l.newEpochs
 }
 
-// suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
-// truncated records. The epochs of remote records are retained, because they were durable before their segments were deleted.
-func (l *Log) suspendEpochs(all []*segment) {
-	from := l.options.RecoveryPoint
-	if l.hasRemotePrefix(all) {
-		from = max(from, all[0].base)
-	}
-	for _, e := range l.epochs.All() {
-		if e.Start >= from {
-			e.Start = max(e.Start, all[0].base) // Retention may have deleted the segment in which the epoch started.
-			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
-		}
-	}
-	l.newEpochs = l.epochs.TruncateEnd(from) || l.newEpochs
-}
-
-// deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch, which may be in an earlier
-// segment. Past the recovery point, the batch takes precedence over the checkpoint file, whose higher epochs date from before the log was reset.
-//
-// The unverified epochs that start between after and base are kept, because compaction flushed them before it removed their records. The exception is a gap
-// that this log may have fetched. Earlier epochs in it can belong to truncated records, and LateEpochStart makes followers distrust it.
-func (l *Log) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
-	if epoch < 0 {
-		return
-	}
-	if base >= l.options.RecoveryPoint {
-		l.newEpochs = l.epochs.TruncateAbove(epoch) || l.newEpochs
-		fetched := base <= l.deletionState().LateEpochStart
-		for _, e := range l.unverifiedEpochs {
-			if after <= e.Start && e.Start <= base && (e.Epoch == epoch || e.Epoch < epoch && !fetched) {
-				l.assign(e.Epoch, e.Start)
-			}
-		}
-	}
-	l.assign(epoch, base)
-}
-
 // noteEpochs adds the epochs of appended batches to the leader epoch cache.
 func (l *Log) noteEpochs(records []byte, r appendSummary) {
 	if latest := l.LatestEpoch(); r.epoch <= latest {

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -14,32 +13,6 @@ import (
 // hiddenEpochs is a run of corrupt offsets that Open found directly before the start of a leader epoch. Recovery may have derived that start from the first
 // intact batch, so this epoch and others may really start within the run. The repair corrects the epochs.
 type hiddenEpochs struct{ from, to kafka.Offset }
-
-// findHiddenEpochs sets l.hidden for a log that was just loaded.
-func (l *Log) findHiddenEpochs() {
-	for _, c := range slices.Backward(l.Corruptions()) {
-		if n := len(l.hidden); n > 0 && l.hidden[n-1].from == c.To {
-			l.hidden[n-1].from = c.From
-		} else if e := l.EpochAt(c.To); e != l.EpochAt(c.To-1) && !slices.Contains(l.confirmedEpochs, kafka.EpochStart{Epoch: e, Start: c.To}) &&
-			!l.headerShowsEpoch(c) {
-			l.hidden = append(l.hidden, hiddenEpochs{c.From, c.To})
-		}
-	}
-	l.confirmedEpochs = nil
-}
-
-// headerShowsEpoch reports whether a corrupt range is one batch whose header confirms the leader epoch that the log has for it.
-func (l *Log) headerShowsEpoch(c Corruption) bool {
-	f, err := l.dir.FS.Open(c.File)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	w := batchscan.Headers(f, c.File)
-	defer w.Release()
-	h, err := w.Next(c.Position, c.after().Position)
-	return err == nil && h.After() == c.after() && h.Base == c.From && h.Epoch == l.EpochAt(c.From)
-}
 
 // CheckEpochEnd returns a retriable protocol error if an end offset from EpochEnd may be too high for a reader at the given position, because of corruption.
 func (l *Log) CheckEpochEnd(end, position kafka.Offset) error {

@@ -141,11 +141,3 @@ func (l *Log) finishAppend() error {
 	}
 	return l.CompleteFlush()
 }
-
-// flushRecovered flushes a log with flush.messages=1 after recovery. A kill can leave records in the page cache that were still waiting for their flush.
-func (l *Log) flushRecovered() error {
-	if l.config.Load().FlushMessages != 1 || l.RecoveryPoint() >= l.LogEnd() {
-		return nil
-	}
-	return l.Flush()
-}

@@ -162,13 +162,11 @@ type Log struct {
 	markerCheckedIn kafka.LeaderEpoch
 
 	// epochLock guards the leader epochs, which requests read concurrently with appends.
-	epochLock        sync.Mutex
-	epochs           *checkpoint.Epochs
-	newEpochs        bool               // the checkpoint file is out of date
-	epochSum         uint64             // sumOf the checkpoint file; 0 if unknown
-	unverifiedEpochs []kafka.EpochStart // during recovery, the checkpointed epochs past the recovery point
-	confirmedEpochs  []kafka.EpochStart // during Open, the checkpointed epochs, unless they may have been derived from a corrupt log
-	hidden           []hiddenEpochs     // does not change after the log is opened
+	epochLock sync.Mutex
+	epochs    *checkpoint.Epochs
+	newEpochs bool           // the checkpoint file is out of date
+	epochSum  uint64         // sumOf the checkpoint file; 0 if unknown
+	hidden    []hiddenEpochs // does not change after the log is opened
 
 	// flushing serializes fsyncs. It is acquired before appending.
 	flushing      sync.Mutex

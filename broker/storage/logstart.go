@@ -2,9 +2,7 @@ package storage
 
 import (
 	"fmt"
-	"slices"
 
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -74,52 +72,6 @@ func (l *Log) saveStartIfTiered(start kafka.Offset) error {
 	return l.saveStart(start)
 }
 
-// loadStart sets l.options.LogStart for a tiered log that is being opened. Without a start file, the log comes from Apache Kafka or has just become
-// tiered. If the evidence is incomplete, loadStart prefers an offset that is too low, which deletes nothing.
-func (l *Log) loadStart(names []string, all []*segment) error {
-	if err := l.findStartFile(names); err != nil {
-		return err
-	}
-	o := &l.options
-	if l.savedStart() != kafka.NoOffset {
-		err := l.verifyStartFile()
-		o.LogStart = l.savedStart()
-		return err
-	}
-	if len(all) == 0 {
-		return nil
-	}
-	first, epochs := all[0].base, l.epochs.All()
-	checkpointed := o.HasLogStart || o.LogStart > 0
-	switch {
-	case !l.MayBeTiered():
-		if !checkpointed || o.LogStart >= first || len(epochs) == 0 || epochs[0].Start >= first {
-			return nil
-		}
-		// Only a tiered log has a checkpoint of 0. Any other offset may also be a checkpoint that retention overtook before a crash.
-		if o.LogStart > 0 {
-			l.presumedTiered.Store((o.Clean || l.config.Load().brokerTiers) && !l.confirmedUntiered())
-			return nil
-		}
-	case checkpointed:
-	case len(l.list.bases) > 0: // Apache Kafka removes the list, so only ordinary retention has deleted segments. The epochs may predate that.
-		o.LogStart = min(first, l.list.bases[0])
-	case len(epochs) > 0:
-		o.LogStart = min(first, epochs[0].Start)
-	case !l.epochFileLost(names):
-		o.LogStart = first
-	}
-	if o.LogStart >= first {
-		return nil
-	}
-	return l.saveStart(o.LogStart)
-}
-
-// hasRemotePrefix reports whether a log that is being opened starts before the first of its segments.
-func (l *Log) hasRemotePrefix(all []*segment) bool {
-	return l.looksTiered() && len(all) > 0 && l.options.LogStart < all[0].base
-}
-
 // findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
 func (l *Log) findStartFile(names []string) error {
 	found := sidecar.StartFile.Offsets(names)
@@ -133,22 +85,6 @@ func (l *Log) findStartFile(names []string) error {
 		}
 	}
 	return nil
-}
-
-// epochFileLost reports whether the leader epoch checkpoint was missing or corrupt when the log was opened.
-func (l *Log) epochFileLost(names []string) bool {
-	return l.epochSum == 0 || !slices.Contains(names, checkpoint.EpochsFile)
-}
-
-// lacksRemoteProducers reports whether a log that was just loaded found no snapshot with the producer state of its remote records.
-func (l *Log) lacksRemoteProducers(all []*segment, end kafka.Offset) bool {
-	if !l.hasRemotePrefix(all) || l.presumedTiered.Load() {
-		return false
-	}
-	if !l.options.Clean { // Recovery ignores the snapshots after the first segment that it scans.
-		end = all[max(floor(all, l.options.RecoveryPoint), 0)].base
-	}
-	return len(l.snapshots) == 0 || l.snapshots[0] > end
 }
 
 // errMoved returns the error for a read of an offset that is only in remote storage.

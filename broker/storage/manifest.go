@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -30,97 +29,12 @@ type derivedFiles struct {
 	needsRemoteSnapshot atomic.Bool
 }
 
-// loadManifest reads the manifest of a log that is being opened.
-func (l *Log) loadManifest(names []string) (err error) {
-	if l.dir.manifest, err = manifest.Read(l.dir.FS, l.dir.Path, names); err != nil {
-		return err
-	}
-	m := l.dir.manifest
-	l.derived.inherited = !m.StartAt(l.options.NowMs)
-	if id, ok := m.TopicID(); ok && id == l.TopicID() {
-		_, err = l.checkTopicID()
-	} else if ok && !l.TopicID().IsZero() { // The manifest describes another topic.
-		for _, name := range m.Names() {
-			m.Delete(name)
-		}
-		return m.Rewrite()
-	}
-	return unlessExhausted(err)
-}
-
 // unlessExhausted ignores a full disk, for a write that CheckDerived repeats.
 func unlessExhausted(err error) error {
 	if vfs.Exhausted(err) {
 		return nil
 	}
 	return err
-}
-
-// expectIndexes gives the segments of a log that is being opened the checksums of their indexes.
-func (l *Log) expectIndexes(all []*segment, exists map[string]bool) error {
-	for _, s := range all {
-		has := func(suffix string) bool { return exists[logfile.Name(s.base, suffix)] }
-		switch e, ok := l.dir.manifest.Segment(s.base); {
-		case ok && (e.Sealed || e.Size == s.size.Load()):
-			s.recorded = &e
-			s.aborted.Expect(e.Aborted)
-			s.aborted.Inherited.Store(e.Inherited)
-			s.expect(e)
-		case s.size.Load() == 0:
-			s.aborted.MarkEmpty()
-		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
-			s.aborted.Expect(index.NoSum)
-			if l.wasFlushed(s.base) { // After a crash, the rebuilt indexes must not make the segment look inherited and complete.
-				if err := unlessExhausted(l.dir.manifest.Create()); err != nil {
-					return err
-				}
-			}
-		case !has(logfile.TxnIndex): // An upgrade must not read every segment, so inherited indexes are trusted until CheckDerived has verified them.
-			s.aborted.MarkEmpty()
-			s.aborted.Inherited.Store(true)
-		default:
-			s.aborted.Inherited.Store(true)
-			if _, err := s.aborted.All(); err != nil && !errors.Is(err, index.ErrCorruptTxn) {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// expect takes over the checksums of the offset index and the time index, if the entry has them.
-func (s *segment) expect(e manifest.Segment) {
-	if e.Offsets != index.NoSum && e.Times != index.NoSum {
-		s.offsets.Expect(e.Offsets)
-		s.times.Expect(e.Times, e.Largest)
-		s.largest, s.timeLoaded, s.timeVerified = e.Largest, true, true
-	}
-}
-
-// reconcileManifest makes the manifest match a log that was just loaded.
-func (l *Log) reconcileManifest() error {
-	m, all, outdated := l.dir.manifest, *l.segments.Load(), false
-	for _, name := range m.Names() {
-		base, suffix, _ := logfile.Parse(name)
-		if i := floor(all, base); suffix == logfile.Log {
-			e, _ := m.Segment(base)
-			if i < 0 || all[i].base != base || i == len(all)-1 && (e.Sealed || e.Size > all[i].size.Load()) {
-				m.Delete(name)
-				outdated = outdated || i >= 0 // A log that restarts below its first segment rewrites the manifest.
-			}
-		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots, base)) {
-			m.DeleteSnapshot(base)
-		}
-	}
-	if outdated {
-		if err := l.unrecord(all[len(all)-1:]); err != nil {
-			return err
-		}
-	}
-	if l.derived.inherited {
-		l.deletions.foreignEnd.Store(int64(l.LogEnd()))
-	}
-	return l.saveManifest(l.derived.inherited && l.options.Clean)
 }
 
 // saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. l.flushing and l.appending
@@ -213,12 +127,6 @@ func (l *Log) unrecordFrom(to kafka.Offset) error {
 		return nil
 	}
 	return l.unrecord(affected)
-}
-
-// closedWithoutProducers reports whether a cleanly closed log that has no producer snapshot needed none. Every roll writes one.
-func (l *Log) closedWithoutProducers(end kafka.Offset) bool {
-	closed, ok := l.dir.manifest.Closed(end)
-	return ok && !closed.HasSnapshot || l.derived.inherited && l.SegmentCount() == 1
 }
 
 // ClosedHighWatermark returns the high watermark at the clean shutdown of a log that was just opened, or NoOffset if it is unknown.

@@ -3,12 +3,13 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"sort"
+	"slices"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/recovery"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
@@ -17,48 +18,34 @@ import (
 // the recovery point, truncates the log before the first torn batch, and rebuilds the indexes of the segments that it read. Corrupt batches and missing
 // segments do not prevent that (see Corruptions). A directory must not be opened twice at the same time.
 func Open(o Options) (*Log, error) {
-	l := newLog(o)
-	err := l.dir.releaseWAL() // Recovery may truncate a log that this process has written to before.
-	if err == nil {
-		err = l.load()
-	}
-	if err == nil {
-		err = l.adoptDeletions()
-	}
-	if err == nil {
-		err = l.storeLateEpochStart()
-	}
-	if err == nil {
-		err = l.verify()
-	}
-	if err == nil {
-		err = l.restoreCorruptions()
-	}
-	if err == nil {
-		err = l.reconcileManifest()
-	}
-	if err == nil {
-		l.findHiddenEpochs()
-		err = l.rollPastCorruption(o.NowMs)
-	}
-	if err == nil {
-		err = l.flushTruncation()
-	}
-	if err == nil {
-		err = l.flushRecovered()
-	}
-	if err == nil {
-		err = l.reconcileTiering()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
-	}
-	for _, s := range *l.segments.Load() { // An idle log holds no file descriptors.
-		if err := s.closeIfIdle(); err != nil {
+	l := &loader{Log: newLog(o)}
+	for _, step := range []func() error{
+		l.dir.releaseWAL, // Recovery may truncate a log that this process has written to before.
+		l.load,
+		l.adoptDeletions,
+		l.storeLateEpochStart,
+		l.verify,
+		l.restoreCorruptions,
+		l.reconcileManifest,
+		l.fenceCorruption,
+		l.flushTruncation,
+		l.flushRecovered,
+		l.reconcileTiering,
+		l.closeFiles,
+	} {
+		if err := step(); err != nil {
 			return nil, fmt.Errorf("open log %s in %s: %w", o.Partition, o.Dir, err)
 		}
 	}
-	return l, nil
+	return l.Log, nil
+}
+
+// NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see dir.go).
+func NewEmpty(o Options) *Log {
+	l := &loader{Log: newLog(o)}
+	l.epochs, l.dir.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
+	l.initOffsets(l.initEmptyAt(o.LogStart))
+	return l.Log
 }
 
 func newLog(o Options) *Log {
@@ -79,34 +66,87 @@ func newLog(o Options) *Log {
 	return l
 }
 
-// NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see dir.go).
-func NewEmpty(o Options) *Log {
-	l := newLog(o)
-	l.epochs, l.dir.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
-	end := l.initEmptyAt(o.LogStart)
-	if err := l.initOffsets(end); err != nil {
-		panic(fmt.Sprintf("storage: initialize log %s: %v", o.Partition, err))
-	}
-	return l
+// loader opens a log. The log is not shared yet, so the loader's methods need none of its locks. They must not rely on LogStart or LogEnd, which are 0 until
+// initOffsets has run. The loader instead corrects the checkpointed offsets in the log's copy of the options as it learns more.
+type loader struct {
+	*Log
+	// names lists the files of the directory.
+	names []string
+	plan  recovery.Plan
+	// unverifiedEpochs holds the checkpointed epochs past the recovery point during recover.
+	unverifiedEpochs []kafka.EpochStart
+	// confirmedEpochs holds the checkpointed epochs, unless they may have been derived from a corrupt log.
+	confirmedEpochs []kafka.EpochStart
 }
 
-// initEmptyAt gives the log its first segment, which has no file until the first append.
-func (l *Log) initEmptyAt(base kafka.Offset) kafka.Offset {
-	l.dir.newDir = true
-	l.segments.Store(&[]*segment{freshSegment(l.dir, base, l.options.NowMs, l.prepare)})
-	l.producers.Clear(base)
-	return base
-}
-
-func (l *Log) load() error {
-	names, err := l.completeInterruptedOps()
+// load reads the small files, applies the plan that follows from them, and then finds the end of the log.
+func (l *loader) load() error {
+	all, err := l.readFiles()
 	if err != nil {
 		return err
 	}
-	l.corruptMarkers = l.dir.Markers(sidecar.CorruptionMarker, names)
-	if err := l.loadManifest(names); err != nil {
+	evidence := l.evidence(all)
+	l.plan = recovery.Decide(evidence)
+	if all, err = l.applyPlan(all); err != nil {
 		return err
 	}
+	lacksEpochs := l.plan.RemotePrefix && evidence.EpochsLost
+	if l.epochSum == 0 || l.epochs.Len() == 0 && l.hasFlushedRecords(all) {
+		damaged, err := l.rebuildEpochs(all)
+		if err != nil {
+			return err
+		}
+		lacksEpochs = lacksEpochs || damaged
+	}
+	end, err := l.findLog(all)
+	if err != nil {
+		return err
+	}
+	if err := l.dropRollMarkers(end); err != nil {
+		return err
+	}
+	o, trusted := &l.options, end
+	if !o.Clean && len(all) > 0 { // Recovery ignores the snapshots after the first segment that it scans.
+		trusted = all[max(floor(all, o.RecoveryPoint), 0)].base
+	}
+	// Such a replica cannot compare its log with others, locate its remote records or tell their open transactions, so it must be replaced if another
+	// one is intact.
+	if o.Lost != nil && (lacksEpochs || l.plan.LacksRemoteProducers(l.snapshots, trusted)) {
+		l.list.lowerGap(o.LogStart)
+		l.list.dirty = true
+	}
+	if o.LogStart > end { // All records that remain have been deleted. verify still compares the log with its other checkpoints.
+		if o.Lost == nil && !l.storesStart(o.LogStart) {
+			return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", o.LogStart, end)
+		}
+		l.reportLoss(l.plan.LossBeforeStart(end, l.deletions.file.state.Proven()))
+		if end, err = o.LogStart, l.startAt(o.LogStart); err != nil {
+			return err
+		}
+	}
+	l.initOffsets(end)
+	return nil
+}
+
+// readFiles completes the operations that a crash has interrupted, reads the small files, and returns the segments.
+func (l *loader) readFiles() (all []*segment, err error) {
+	if l.names, err = l.completeInterruptedOps(); err != nil {
+		return nil, err
+	}
+	l.corruptMarkers, l.rollMarkers = l.dir.Markers(sidecar.CorruptionMarker, l.names), l.dir.Markers(sidecar.RollMarker, l.names)
+	l.snapshots = logfile.Offsets(l.names, logfile.Snapshot)
+	for _, read := range []func([]string) error{l.loadManifest, l.loadEpochs, l.loadDeletions, l.findStartFile, l.truncation.load} {
+		if err := read(l.names); err != nil {
+			return nil, err
+		}
+	}
+	if l.corruptMarkers.Len() == 0 {
+		l.confirmedEpochs = l.epochs.All()
+	}
+	return l.openSegments()
+}
+
+func (l *loader) loadEpochs([]string) (err error) {
 	if l.epochs, err = checkpoint.LoadEpochs(l.dir.FS, l.dir.Path, l.dir.manifest); err != nil {
 		if !errors.Is(err, checkpoint.ErrCorrupt) {
 			return err
@@ -116,55 +156,73 @@ func (l *Log) load() error {
 	} else {
 		l.epochSum = sumOf(l.epochs)
 	}
-	if l.corruptMarkers.Len() == 0 {
-		l.confirmedEpochs = l.epochs.All()
+	return nil
+}
+
+// evidence collects the input of recovery.Decide.
+func (l *loader) evidence(all []*segment) recovery.Evidence {
+	o, c := &l.options, l.config.Load()
+	e := recovery.Evidence{
+		LogStart: o.LogStart, HasLogStart: o.HasLogStart, RecoveryPoint: o.RecoveryPoint, Clean: o.Clean,
+		Listed: l.list.bases, RollMarkers: l.rollMarkers.All(), StoredStart: kafka.NoOffset, StartFile: l.savedStart(),
+		Reaches: func(base, at kafka.Offset) bool { return l.reaches(all[floor(all, base)], at) },
+		Epochs:  l.epochs.All(), EpochsLost: l.epochSum == 0 || !slices.Contains(l.names, checkpoint.EpochsFile),
+		TopicTiered: c.usesRemote(), BrokerTiers: c.brokerTiers, ConfirmsUntiered: l.confirmedUntiered,
 	}
-	all, err := l.openSegments(names)
-	if err != nil {
-		return err
+	if file := l.deletions.file; file.name != "" {
+		e.StoredStart = file.state.Start
 	}
-	if err := l.loadDeletions(names, all); err != nil {
-		return err
+	for _, s := range all {
+		e.Segments = append(e.Segments, recovery.Segment{Base: s.base, Empty: s.size.Load() == 0})
 	}
-	l.snapshots, l.rollMarkers = logfile.Offsets(names, logfile.Snapshot), l.dir.Markers(sidecar.RollMarker, names)
-	if all, err = l.restoreMissing(all); err != nil {
-		return err
+	return e
+}
+
+// applyPlan records the missing segments and the log start offset. It returns all segments, including the missing ones.
+func (l *loader) applyPlan(all []*segment) ([]*segment, error) {
+	for _, r := range l.plan.Missing {
+		if err := l.markCorrupt(Corruption{From: r.From, To: r.To}); err != nil {
+			return nil, err
+		}
+		i := floor(all, r.From)
+		if i >= 0 && all[i].base == r.From {
+			continue
+		}
+		s := newSegment(l.dir, r.From, "", l.options.NowMs)
+		if err := errors.Join(logfile.Write(l.dir.FS, s.log.Name(), nil), l.dir.Sync()); err != nil {
+			return nil, err
+		}
+		s.modified = all[i+1].modified
+		all = slices.Insert(all, i+1, s)
 	}
-	if err := l.loadStart(names, all); err != nil {
-		return err
+	l.options.LogStart = l.plan.Start
+	l.presumedTiered.Store(l.plan.Presumed)
+	if !l.plan.StartFile {
+		return all, nil
 	}
-	lacksEpochs := l.hasRemotePrefix(all) && l.epochFileLost(names)
-	if l.epochSum == 0 || l.epochs.Len() == 0 && l.hasFlushedRecords(all) {
-		damaged, err := l.rebuildEpochs(all)
-		if err != nil {
+	return all, l.saveStart(l.plan.Start)
+}
+
+// closeFiles closes the files that Open has used, because an idle log holds no file descriptors.
+func (l *loader) closeFiles() error {
+	for _, s := range *l.segments.Load() {
+		if err := s.closeIfIdle(); err != nil {
 			return err
 		}
-		lacksEpochs = lacksEpochs || damaged
 	}
-	if err := l.truncation.load(names); err != nil {
-		return err
-	}
-	end, err := l.findLog(all, names)
-	if err != nil {
-		return err
-	}
-	if err := l.dropRollMarkers(end); err != nil {
-		return err
-	}
-	// Such a replica cannot compare its log with others, locate its remote records or tell their open transactions, so it must be replaced if another
-	// one is intact.
-	if l.options.Lost != nil && (lacksEpochs || l.lacksRemoteProducers(all, end)) {
-		l.list.lowerGap(l.options.LogStart)
-		l.list.dirty = true
-	}
-	if l.options.LogStart > end && (l.options.Lost != nil || l.storesStart(l.options.LogStart)) {
-		return l.restartAfterLoss(end)
-	}
-	return l.initOffsets(end)
+	return nil
+}
+
+// initEmptyAt gives the log its first segment, which has no file until the first append.
+func (l *loader) initEmptyAt(base kafka.Offset) kafka.Offset {
+	l.dir.newDir = true
+	l.segments.Store(&[]*segment{freshSegment(l.dir, base, l.options.NowMs, l.prepare)})
+	l.producers.Clear(base)
+	return base
 }
 
 // findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.
-func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
+func (l *loader) findLog(all []*segment) (kafka.Offset, error) {
 	if len(all) == 0 {
 		if err := l.dropSnapshotsDurably(0); err != nil {
 			return 0, err
@@ -173,7 +231,7 @@ func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 	}
 	l.dir.newDir = !l.options.Clean
 	l.segments.Store(&all)
-	if err := l.completeIndexes(all, names); err != nil {
+	if err := l.completeIndexes(all); err != nil {
 		return 0, err
 	}
 	if l.options.Clean {
@@ -182,43 +240,11 @@ func (l *Log) findLog(all []*segment, names []string) (kafka.Offset, error) {
 	return l.recover(all, false)
 }
 
-// completeIndexes rebuilds missing indexes.
-func (l *Log) completeIndexes(all []*segment, names []string) error {
-	exists := make(map[string]bool, len(names))
-	for _, name := range names {
-		exists[name] = true
-	}
-	if err := l.expectIndexes(all, exists); err != nil {
-		return err
-	}
-	scanned := len(all) // Recovery rebuilds the indexes from this segment on.
-	if !l.options.Clean {
-		scanned = max(floor(all, l.options.RecoveryPoint), 0)
-	}
-	if err := l.findShortSegments(all, scanned); err != nil {
-		return err
-	}
-	for _, s := range all[:scanned] {
-		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {
-			continue
-		}
-		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
-		l.dir.countRebuild()
-		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // initOffsets initializes the offsets of a log whose segments have been loaded.
-func (l *Log) initOffsets(end kafka.Offset) error {
+func (l *loader) initOffsets(end kafka.Offset) {
 	start, local := l.options.LogStart, max(l.options.LogStart, l.FirstSegmentBase())
-	if !l.hasRemotePrefix(*l.segments.Load()) {
+	if !l.plan.RemotePrefix {
 		start = local
-	}
-	if start > end {
-		return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", start, end)
 	}
 	l.start.Store(int64(start))
 	l.end.Store(int64(end))
@@ -235,30 +261,4 @@ func (l *Log) initOffsets(end kafka.Offset) error {
 	l.producers.LogStart(start)
 	l.producers.HighWatermark(local)
 	l.publishUnstable()
-	return nil
-}
-
-// openSegments returns the existing segments, sorted by base offset.
-func (l *Log) openSegments(names []string) ([]*segment, error) {
-	var all []*segment
-	var last kafka.Offset
-	for _, name := range names {
-		base, suffix, ok := logfile.Parse(name)
-		if !ok || suffix != logfile.Log {
-			continue
-		}
-		s := newSegment(l.dir, base, "", l.options.NowMs)
-		info, err := l.dir.FS.Stat(s.log.Name())
-		if err != nil {
-			return nil, err
-		}
-		s.size.Store(info.Size())
-		s.modified = info.ModTime().UnixMilli()
-		if base >= last {
-			last, l.restoredNs = base, restoredNs(info)
-		}
-		all = append(all, s)
-	}
-	sort.Slice(all, func(i, j int) bool { return all[i].base < all[j].base })
-	return all, nil
 }

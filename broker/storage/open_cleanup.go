@@ -17,7 +17,7 @@ import (
 // (LogLoader.removeTempFilesAndCollectSwapFiles and the steps after it). It finishes deletions, discards unfinished compactions, and swaps in the
 // output of finished compactions. After an unclean shutdown it always fsyncs the directory, because a killed process may have removed or renamed a file
 // without making that durable.
-func (l *Log) completeInterruptedOps() ([]string, error) {
+func (l *loader) completeInterruptedOps() ([]string, error) {
 	names, err := l.dir.FS.List(l.dir.Path)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (l *Log) completeInterruptedOps() ([]string, error) {
 
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
 // It must precede the removal of the .cleaned files, which are the only evidence that the compaction was unfinished.
-func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err error) {
+func (l *loader) removeUnfinishedSwaps(names []string) (finished []string, err error) {
 	var cleaned []kafka.Offset
 	for _, name := range names {
 		if base, suffix, ok := logfile.Parse(name); ok && strings.HasSuffix(suffix, logfile.Cleaned) {
@@ -89,7 +89,7 @@ func (l *Log) removeUnfinishedSwaps(names []string) (finished []string, err erro
 // Apache Kafka discards all .swap files at or after the first .cleaned file, because it may split a segment into several. But a .cleaned file may be left over
 // from an unrelated rewrite, and the .swap files may be the only copy of their records. They count as part of a split only if the segment before them still
 // has their first batch, and an earlier part of that segment is a .cleaned file.
-func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) (bool, error) {
+func (l *loader) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) (bool, error) {
 	if slices.Contains(cleaned, base) {
 		return true, nil
 	}
@@ -106,7 +106,7 @@ func (l *Log) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offset) 
 }
 
 // removeTempFiles removes deleted and unfinished files, and returns the other names.
-func (l *Log) removeTempFiles(names []string) (kept []string, changed bool, err error) {
+func (l *loader) removeTempFiles(names []string) (kept []string, changed bool, err error) {
 	for _, name := range names {
 		_, suffix, ok := logfile.Parse(name)
 		if strings.HasSuffix(name, logfile.Temporary) ||
@@ -121,7 +121,7 @@ func (l *Log) removeTempFiles(names []string) (kept []string, changed bool, err 
 }
 
 // uses reports whether a file that ends in .deleted belongs to the log's state.
-func (l *Log) uses(name string) bool {
+func (l *loader) uses(name string) bool {
 	switch sidecar.Find(name) {
 	case nil, sidecar.PatchSpool:
 		return false
@@ -135,7 +135,7 @@ func (l *Log) uses(name string) bool {
 }
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
-func (l *Log) finishSwap(swaps []string) error {
+func (l *loader) finishSwap(swaps []string) error {
 	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
 	for _, name := range swaps {
 		base, suffix, _ := logfile.Parse(name)
@@ -176,7 +176,7 @@ func (l *Log) finishSwap(swaps []string) error {
 }
 
 // eachHeader calls visit for each batch of a segment file. It returns an error at the first invalid header.
-func (l *Log) eachHeader(name string, visit func(batchscan.Header)) error {
+func (l *loader) eachHeader(name string, visit func(batchscan.Header)) error {
 	f, err := l.dir.FS.Open(l.dir.At(name))
 	if err != nil {
 		return err
@@ -208,7 +208,7 @@ func segmentFile(suffix string) bool {
 }
 
 // removeOrphans removes indexes whose log file is missing, and history files whose snapshot is missing.
-func (l *Log) removeOrphans(names []string) (changed bool, err error) {
+func (l *loader) removeOrphans(names []string) (changed bool, err error) {
 	exists := make(map[string]bool, len(names))
 	for _, name := range names {
 		exists[name] = true

@@ -8,20 +8,18 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
 // recover returns the log end offset after an unclean shutdown (LogLoader.recoverLog). It trusts the segments that lie entirely below the recovery point, and
 // verifies the others. It truncates the log at the first write that the crash may have torn, and records any other invalid bytes as corruption.
-func (l *Log) recover(all []*segment, closed bool) (kafka.Offset, error) {
+func (l *loader) recover(all []*segment, closed bool) (kafka.Offset, error) {
 	l.suspendEpochs(all)
-	defer func() { l.unverifiedEpochs = nil }()
 	first := max(floor(all, l.options.RecoveryPoint), 0)
 	for _, s := range all[:first] {
 		s.synced.Store(s.size.Load())
 	}
-	r := recovery{l: l, closed: closed, end: all[first].base, after: all[first].base, epoch: kafka.NoEpoch}
+	r := recoveryScan{l: l, closed: closed, end: all[first].base, after: all[first].base, epoch: kafka.NoEpoch}
 	if err := l.loadProducers(r.end); err != nil {
 		return 0, err
 	}
@@ -58,7 +56,7 @@ func (l *Log) recover(all []*segment, closed bool) (kafka.Offset, error) {
 }
 
 // endAt truncates the first of the given segments without an fsync, and durably removes the others.
-func (l *Log) endAt(tail []*segment, size int64) error {
+func (l *loader) endAt(tail []*segment, size int64) error {
 	s := tail[0]
 	// Delete the later segments first, so that they cannot survive a crash between the two steps.
 	if err := l.drop(tail[1:]); err != nil || size == s.size.Load() {
@@ -69,7 +67,7 @@ func (l *Log) endAt(tail []*segment, size int64) error {
 
 // loadClean returns the log end offset after a clean shutdown. It reads only the last index entry of the last segment and the few headers after that entry.
 // Unless a checkpoint confirms the result, it recovers the last segment.
-func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
+func (l *loader) loadClean(all []*segment) (kafka.Offset, error) {
 	for _, s := range all {
 		s.synced.Store(s.size.Load())
 	}
@@ -99,23 +97,8 @@ func (l *Log) loadClean(all []*segment) (kafka.Offset, error) {
 	return end, l.rewindProducers(end)
 }
 
-// rollPastCorruption rolls a new segment if the active segment is corrupt. New records can then be read, and the next startup can find the log end
-// offset, even after a crash. A full disk must not prevent reads, so in that case the roll is left to the next append.
-func (l *Log) rollPastCorruption(nowMs int64) error {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	s := l.active()
-	if l.check() != nil || !s.corrupt() || l.LogEnd() <= s.base {
-		return nil
-	}
-	if _, err := l.roll(l.LogEnd(), nowMs); err != nil && !vfs.Exhausted(err) {
-		return err
-	}
-	return nil
-}
-
 // findEnd scans a segment from its last index entry, and returns the end offset according to the unverified headers.
-func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
+func (l *loader) findEnd(s *segment) (kafka.Offset, error) {
 	size := s.size.Load()
 	if size == 0 {
 		return s.base, nil
@@ -152,4 +135,10 @@ func (l *Log) findEnd(s *segment) (kafka.Offset, error) {
 		position, end = h.End(), h.Last+1
 	}
 	return end, nil
+}
+
+// closedWithoutProducers reports whether a cleanly closed log that has no producer snapshot needed none. Every roll writes one.
+func (l *loader) closedWithoutProducers(end kafka.Offset) bool {
+	closed, ok := l.dir.manifest.Closed(end)
+	return ok && !closed.HasSnapshot || l.derived.inherited && l.SegmentCount() == 1
 }

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"math"
 	"slices"
@@ -11,9 +13,9 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// recovery is the progress of recover through the segments.
-type recovery struct {
-	l *Log
+// recoveryScan is the progress of recover through the segments.
+type recoveryScan struct {
+	l *loader
 	// closed is true if the recovery point is the log end offset of a clean shutdown.
 	closed bool
 	// end is the offset after the last batch or corrupt range. after and epoch are the end offset and the leader epoch of the last intact batch.
@@ -31,7 +33,7 @@ var errLogEnds = errors.New("the log ends here")
 
 // scan verifies a segment, folds it into the producer state and the leader epochs, and rebuilds its indexes. It returns errLogEnds if the log must be
 // truncated at r.w.Position.
-func (r *recovery) scan(s *segment, later []*segment) error {
+func (r *recoveryScan) scan(s *segment, later []*segment) error {
 	if err := s.reset(); err != nil {
 		return err
 	}
@@ -62,12 +64,12 @@ func (r *recovery) scan(s *segment, later []*segment) error {
 
 // endsAtCheckpoint confirms a batch in place of the offset index, which is being rebuilt. A torn tail would otherwise hide the intact batches that follow a
 // corrupt header.
-func (r *recovery) endsAtCheckpoint(h batchscan.Header) bool {
+func (r *recoveryScan) endsAtCheckpoint(h batchscan.Header) bool {
 	return h.Last+1 == r.l.options.RecoveryPoint || h.Last+1 == r.l.options.HighWatermark
 }
 
 // step handles the batch at the cursor.
-func (r *recovery) step() error {
+func (r *recoveryScan) step() error {
 	l, at := r.l, r.w.Cursor
 	h, _, err := r.w.Next()
 	if err != nil && planted.Is(planted.TrustTail) {
@@ -102,12 +104,12 @@ func (r *recovery) step() error {
 	return r.s.indexBatch(h, l.config.Load().IndexIntervalBytes)
 }
 
-func (r *recovery) badBatch(format string, args ...any) error {
+func (r *recoveryScan) badBatch(format string, args ...any) error {
 	return batchscan.Errorf(r.w.Path, r.w.Position, batch.ErrCorrupt, format, args...)
 }
 
 // checkHeader verifies the fields that neither the CRC nor the Walker covers while the log end offset and the leader epochs are unknown.
-func (r *recovery) checkHeader(h batchscan.Header) error {
+func (r *recoveryScan) checkHeader(h batchscan.Header) error {
 	o := &r.l.options
 	if h.Last-r.s.base > math.MaxInt32 {
 		return r.badBatch("last offset %d, which is too far from the segment's base offset", h.Last)
@@ -123,7 +125,7 @@ func (r *recovery) checkHeader(h batchscan.Header) error {
 }
 
 // hasWrongEpoch reports whether a batch that starts a leader epoch is out of order, and the checkpoint does not confirm it.
-func (r *recovery) hasWrongEpoch(h batchscan.Header) bool {
+func (r *recoveryScan) hasWrongEpoch(h batchscan.Header) bool {
 	known := r.l.EpochAt(h.Base)
 	if known == h.Epoch || slices.Contains(r.l.unverifiedEpochs, kafka.EpochStart{Epoch: h.Epoch, Start: h.Base}) {
 		return false
@@ -156,14 +158,14 @@ func (s *segment) headerAt(position int64) (batchscan.Header, bool) {
 }
 
 // written reports whether the bytes at the cursor are known to have been intact, so that no crash explains their corruption.
-func (r *recovery) written() bool {
+func (r *recoveryScan) written() bool {
 	o := &r.l.options
 	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptMarkers.Any(r.end, r.end+1)
 }
 
 // classify decides whether the invalid bytes at the cursor are a torn write, which ends the log, or corruption, which a repair replaces. A torn write must
 // never count as corruption, because no replica may have the batch.
-func (r *recovery) classify(cause error) error {
+func (r *recoveryScan) classify(cause error) error {
 	l, o, last := r.l, &r.l.options, len(r.later) == 0
 	if last && l.endsInsideBatch(r.s, cause) || !r.written() && o.HighWatermark <= r.end {
 		return r.cut(cause)
@@ -188,7 +190,7 @@ func (r *recovery) classify(cause error) error {
 }
 
 // checkEnd handles a segment that ends before its roll marker or a corruption marker.
-func (r *recovery) checkEnd() error {
+func (r *recoveryScan) checkEnd() error {
 	if len(r.later) == 0 || !r.isMarkedGap(r.w.End) && !r.l.hasRollMarker(r.end, r.w.End) {
 		return nil
 	}
@@ -202,22 +204,22 @@ func (r *recovery) checkEnd() error {
 }
 
 // isMarkedGap reports whether records are known to be missing between the cursor and an offset.
-func (r *recovery) isMarkedGap(to kafka.Offset) bool {
+func (r *recoveryScan) isMarkedGap(to kafka.Offset) bool {
 	return r.l.corruptMarkers.Any(r.end, to)
 }
 
-func (r *recovery) cut(cause error) error {
+func (r *recoveryScan) cut(cause error) error {
 	r.l.logger.Warn("truncating log at a torn or corrupt batch", "partition", r.l.Partition().String(),
 		"file", r.w.Path, "position", r.w.Position, "offset", r.end, "bytes", r.w.Size-r.w.Position, "error", cause)
 	return errLogEnds
 }
 
-func (r *recovery) keepGap(to kafka.Offset) {
+func (r *recoveryScan) keepGap(to kafka.Offset) {
 	r.keep(batchscan.Cursor{Position: r.w.Position, Offset: to}, missingError(r.w.Path, r.w.Cursor, to))
 }
 
 // keep records the range from the cursor to another boundary as corrupt, and continues there.
-func (r *recovery) keep(to batchscan.Cursor, cause error) {
+func (r *recoveryScan) keep(to batchscan.Cursor, cause error) {
 	l, s := r.l, r.s
 	c := Corruption{
 		Partition: l.Partition(), File: r.w.Path, Segment: s.base, Position: r.w.Position, Bytes: to.Position - r.w.Position,
@@ -237,7 +239,7 @@ func (r *recovery) keep(to batchscan.Cursor, cause error) {
 
 // storeAborted rewrites the transaction index of the segment that was just scanned. After a corrupt range, the old file is the only record of the markers in
 // that range, so it is retained.
-func (r *recovery) storeAborted(truncated bool) error {
+func (r *recoveryScan) storeAborted(truncated bool) error {
 	s := r.s
 	if !r.l.producersKnown() {
 		if s.recorded == nil || truncated {
@@ -255,4 +257,47 @@ func (r *recovery) storeAborted(truncated bool) error {
 		return err
 	}
 	return s.aborted.Sync() // A later flush might never visit this segment.
+}
+
+// maxPartialBatch limits how many bytes endsInsideBatch reads, unless max.message.bytes is larger. A longer remainder is treated as corruption.
+const maxPartialBatch = 16 << 20
+
+// endsInsideBatch reports whether err means that the segment file was truncated in the middle of a batch. A corrupt
+// length field causes the same error, but then the batch is complete or another batch follows it, and recovery must not
+// discard those bytes.
+func (l *loader) endsInsideBatch(s *segment, err error) bool {
+	var where *batchscan.Error
+	if l.options.Lost == nil || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
+		return false
+	}
+	n := s.size.Load() - where.Position
+	if n < batch.HeaderSize || n > max(maxPartialBatch, l.Config().MaxMessageBytes) {
+		return n < batch.HeaderSize
+	}
+	f, err := s.log.Acquire()
+	if err != nil {
+		return false
+	}
+	defer s.log.Release()
+	rest := make([]byte, n)
+	if read, _ := f.ReadAt(rest, where.Position); read < len(rest) {
+		return false
+	}
+	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))
+	return !batchscan.ChecksumMatches(rest) && !containsHeader(rest, nextBase)
+}
+
+// containsHeader reports whether a batch with an encoded base offset follows the one at the start of data. The offset alone may be the value of a record, so
+// the second batch must be complete, or the first one must end there according to its CRC.
+func containsHeader(data, base []byte) bool {
+	const maxChecksums = 16
+	for at, tries := batch.HeaderSize, 0; ; at, tries = at+1, tries+1 {
+		i := bytes.Index(data[at:], base)
+		if at += i; i < 0 {
+			return false
+		}
+		if _, _, err := batch.Next(data[at:]); err == nil || tries < maxChecksums && batchscan.ChecksumMatches(data[:at]) {
+			return true
+		}
+	}
 }

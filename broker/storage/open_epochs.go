@@ -10,7 +10,7 @@ import (
 )
 
 // hasFlushedRecords reports whether a log that is being opened has records that were flushed, which has also written the leader epoch checkpoint.
-func (l *Log) hasFlushedRecords(all []*segment) bool {
+func (l *loader) hasFlushedRecords(all []*segment) bool {
 	return slices.ContainsFunc(all, func(s *segment) bool {
 		return s.size.Load() > 0 && (l.wasFlushed(s.base) || s.base < l.options.Cleaned)
 	})
@@ -28,7 +28,7 @@ type epochScan struct {
 
 // rebuildEpochs derives the leader epochs of a log that is being opened from its batch headers, in place of a lost checkpoint file. Unlike recovery, it
 // removes nothing. An epoch that follows a gap may really start earlier, so it raises LateEpochStart. damaged is true if the epochs must not be trusted.
-func (l *Log) rebuildEpochs(all []*segment) (damaged bool, err error) {
+func (l *loader) rebuildEpochs(all []*segment) (damaged bool, err error) {
 	l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
 	l.dir.countRebuild()
 	l.epochSum, l.newEpochs = 0, true
@@ -48,12 +48,12 @@ func (l *Log) rebuildEpochs(all []*segment) (damaged bool, err error) {
 }
 
 // wasFlushed reports whether an offset of a log that is being opened was durable before the last shutdown or crash.
-func (l *Log) wasFlushed(at kafka.Offset) bool {
+func (l *loader) wasFlushed(at kafka.Offset) bool {
 	return l.options.Clean || at < l.options.RecoveryPoint
 }
 
 // scanEpochs adds the epochs of one segment, up to its first corrupt header.
-func (l *Log) scanEpochs(s *segment, scan *epochScan) error {
+func (l *loader) scanEpochs(s *segment, scan *epochScan) error {
 	f, err := s.log.Acquire()
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (s *epochScan) stop(flushed bool) { s.damaged, s.torn = s.damaged || flushe
 
 // storeLateEpochStart makes the LateEpochStart of a log that has been loaded durable. rebuildEpochs may have raised it, and a power loss may have taken the
 // batch that started late.
-func (l *Log) storeLateEpochStart() error {
+func (l *loader) storeLateEpochStart() error {
 	s := l.deletionState().LimitLateEpochStart(l.LogEnd())
 	l.deletions.state.Store(&s)
 	if s.LateEpochStart != l.deletions.file.state.LateEpochStart {
@@ -101,4 +101,41 @@ func (l *Log) storeLateEpochStart() error {
 		}
 	}
 	return l.syncDeletions()
+}
+
+// suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
+// truncated records. The epochs of remote records are retained, because they were durable before their segments were deleted.
+func (l *loader) suspendEpochs(all []*segment) {
+	from := l.options.RecoveryPoint
+	if l.plan.RemotePrefix {
+		from = max(from, all[0].base)
+	}
+	for _, e := range l.epochs.All() {
+		if e.Start >= from {
+			e.Start = max(e.Start, all[0].base) // Retention may have deleted the segment in which the epoch started.
+			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
+		}
+	}
+	l.newEpochs = l.epochs.TruncateEnd(from) || l.newEpochs
+}
+
+// deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch, which may be in an earlier
+// segment. Past the recovery point, the batch takes precedence over the checkpoint file, whose higher epochs date from before the log was reset.
+//
+// The unverified epochs that start between after and base are kept, because compaction flushed them before it removed their records. The exception is a gap
+// that this log may have fetched. Earlier epochs in it can belong to truncated records, and LateEpochStart makes followers distrust it.
+func (l *loader) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) {
+	if epoch < 0 {
+		return
+	}
+	if base >= l.options.RecoveryPoint {
+		l.newEpochs = l.epochs.TruncateAbove(epoch) || l.newEpochs
+		fetched := base <= l.deletionState().LateEpochStart
+		for _, e := range l.unverifiedEpochs {
+			if after <= e.Start && e.Start <= base && (e.Epoch == epoch || e.Epoch < epoch && !fetched) {
+				l.assign(e.Epoch, e.Start)
+			}
+		}
+	}
+	l.assign(epoch, base)
 }

@@ -1,0 +1,193 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"sort"
+
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// reaches reports whether a segment has a batch at or after an offset. A segment that is listed there was then merged into it, and the list is an older copy.
+func (l *loader) reaches(s *segment, at kafka.Offset) bool {
+	probe := newSegment(l.dir, s.base, "", 0) // The indexes of s must not be loaded before they have their checksums.
+	probe.size.Store(s.size.Load())
+	probe.offsets.MarkEmpty()
+	_, found, _ := probe.find(at)
+	_ = probe.invalidate() // Nothing was written.
+	return found
+}
+
+// findShortSegments records the corruption that the markers and the file sizes show in all segments but the last. Missing batches fail no check, so this must
+// precede any replay. The segments from index scanned on may be torn, and recovery examines their markers.
+func (l *loader) findShortSegments(all []*segment, scanned int) error {
+	for i, s := range all[:len(all)-1] {
+		for _, at := range l.corruptMarkers.All() {
+			if floor(all, at) == i && (i < scanned || s.size.Load() == 0) {
+				if err := l.restoreCorruption(s, at); err != nil {
+					return err
+				}
+			}
+		}
+		if err := l.checkSize(s, s.size.Load()); err != nil {
+			return err
+		}
+		if s.corrupt() && s.size.Load() == 0 && s.recorded == nil {
+			s.aborted.Distrust()
+		}
+	}
+	return nil
+}
+
+// openSegments returns the existing segments, sorted by base offset.
+func (l *loader) openSegments() ([]*segment, error) {
+	var all []*segment
+	var last kafka.Offset
+	for _, name := range l.names {
+		base, suffix, ok := logfile.Parse(name)
+		if !ok || suffix != logfile.Log {
+			continue
+		}
+		s := newSegment(l.dir, base, "", l.options.NowMs)
+		info, err := l.dir.FS.Stat(s.log.Name())
+		if err != nil {
+			return nil, err
+		}
+		s.size.Store(info.Size())
+		s.modified = info.ModTime().UnixMilli()
+		if base >= last {
+			last, l.restoredNs = base, restoredNs(info)
+		}
+		all = append(all, s)
+	}
+	sort.Slice(all, func(i, j int) bool { return all[i].base < all[j].base })
+	return all, nil
+}
+
+// restoredNs returns the inode change time of a file if it differs from the modification time, and otherwise 0. A write
+// sets both to the same value, and a restore that preserves the modification time does not.
+func restoredNs(info fs.FileInfo) int64 {
+	if changed := vfs.ChangedNs(info); changed != info.ModTime().UnixNano() {
+		return changed
+	}
+	return 0
+}
+
+// completeIndexes rebuilds missing indexes.
+func (l *loader) completeIndexes(all []*segment) error {
+	exists := make(map[string]bool, len(l.names))
+	for _, name := range l.names {
+		exists[name] = true
+	}
+	if err := l.expectIndexes(all, exists); err != nil {
+		return err
+	}
+	scanned := len(all) // Recovery rebuilds the indexes from this segment on.
+	if !l.options.Clean {
+		scanned = max(floor(all, l.options.RecoveryPoint), 0)
+	}
+	if err := l.findShortSegments(all, scanned); err != nil {
+		return err
+	}
+	for _, s := range all[:scanned] {
+		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {
+			continue
+		}
+		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
+		l.dir.countRebuild()
+		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expectIndexes gives the segments of a log that is being opened the checksums of their indexes.
+func (l *loader) expectIndexes(all []*segment, exists map[string]bool) error {
+	for _, s := range all {
+		has := func(suffix string) bool { return exists[logfile.Name(s.base, suffix)] }
+		switch e, ok := l.dir.manifest.Segment(s.base); {
+		case ok && (e.Sealed || e.Size == s.size.Load()):
+			s.recorded = &e
+			s.aborted.Expect(e.Aborted)
+			s.aborted.Inherited.Store(e.Inherited)
+			s.expect(e)
+		case s.size.Load() == 0:
+			s.aborted.MarkEmpty()
+		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
+			s.aborted.Expect(index.NoSum)
+			if l.wasFlushed(s.base) { // After a crash, the rebuilt indexes must not make the segment look inherited and complete.
+				if err := unlessExhausted(l.dir.manifest.Create()); err != nil {
+					return err
+				}
+			}
+		case !has(logfile.TxnIndex): // An upgrade must not read every segment, so inherited indexes are trusted until CheckDerived has verified them.
+			s.aborted.MarkEmpty()
+			s.aborted.Inherited.Store(true)
+		default:
+			s.aborted.Inherited.Store(true)
+			if _, err := s.aborted.All(); err != nil && !errors.Is(err, index.ErrCorruptTxn) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// expect takes over the checksums of the offset index and the time index, if the entry has them.
+func (s *segment) expect(e manifest.Segment) {
+	if e.Offsets != index.NoSum && e.Times != index.NoSum {
+		s.offsets.Expect(e.Offsets)
+		s.times.Expect(e.Times, e.Largest)
+		s.largest, s.timeLoaded, s.timeVerified = e.Largest, true, true
+	}
+}
+
+// loadManifest reads the manifest of a log that is being opened.
+func (l *loader) loadManifest(names []string) (err error) {
+	if l.dir.manifest, err = manifest.Read(l.dir.FS, l.dir.Path, names); err != nil {
+		return err
+	}
+	m := l.dir.manifest
+	l.derived.inherited = !m.StartAt(l.options.NowMs)
+	if id, ok := m.TopicID(); ok && id == l.TopicID() {
+		_, err = l.checkTopicID()
+	} else if ok && !l.TopicID().IsZero() { // The manifest describes another topic.
+		for _, name := range m.Names() {
+			m.Delete(name)
+		}
+		return m.Rewrite()
+	}
+	return unlessExhausted(err)
+}
+
+// reconcileManifest makes the manifest match a log that was just loaded.
+func (l *loader) reconcileManifest() error {
+	m, all, outdated := l.dir.manifest, *l.segments.Load(), false
+	for _, name := range m.Names() {
+		base, suffix, _ := logfile.Parse(name)
+		if i := floor(all, base); suffix == logfile.Log {
+			e, _ := m.Segment(base)
+			if i < 0 || all[i].base != base || i == len(all)-1 && (e.Sealed || e.Size > all[i].size.Load()) {
+				m.Delete(name)
+				outdated = outdated || i >= 0 // A log that restarts below its first segment rewrites the manifest.
+			}
+		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots, base)) {
+			m.DeleteSnapshot(base)
+		}
+	}
+	if outdated {
+		if err := l.unrecord(all[len(all)-1:]); err != nil {
+			return err
+		}
+	}
+	if l.derived.inherited {
+		l.deletions.foreignEnd.Store(int64(l.LogEnd()))
+	}
+	return l.saveManifest(l.derived.inherited && l.options.Clean)
+}
