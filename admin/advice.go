@@ -1,12 +1,11 @@
 package admin
 
 import (
-	"kvorum/admin/internal/advice"
-	"kvorum/admin/internal/failure"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
 )
 
-// Step is an action that an operator can take after an error or a finding. A Step names only the action. The caller decides how to present it, for
-// example as a command or as a button.
+// Step is an action that an operator can take after an error or a finding. See [advice.Step].
 type Step = advice.Step
 
 // Steps that supply missing input or correct the input of a call.
@@ -79,12 +78,11 @@ const (
 	ResolveTransactions Step = advice.ResolveTransactions
 )
 
-// Advice is a Step and the objects that it applies to. Fields that the step does not use are zero. See [advice.Advice].
+// Advice is a Step and the objects that it applies to. See [advice.Advice].
 type Advice = advice.Advice
 
-// Advising is an error that suggests a next step. Use errors.As to find it in an error chain. See [advice.Advising].
+// Advising is an error that suggests a next step. See [advice.Advising].
 type Advising = advice.Advising
 
-// Failures is the error of a bulk operation that failed for some resources. It maps the name of each failed resource to its error. The operation
-// succeeded for all other resources. See [failure.Failures].
+// Failures is the error of a bulk operation that failed for some resources. See [failure.Failures].
 type Failures = failure.Failures

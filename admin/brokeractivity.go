@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
 )
 
 // BrokerActivity is a broker with its replica counts and its recent traffic. See [cluster.BrokerActivity].
@@ -13,11 +13,8 @@ type BrokerActivity = cluster.BrokerActivity
 // TopicActivity counts the recent records in one broker's replicas of a topic. See [cluster.TopicActivity].
 type TopicActivity = cluster.TopicActivity
 
-// BrokerActivity returns the wanted brokers, or all registered brokers if wanted is empty, with the records written to their replicas since a time.
-//
-// The Kafka protocol has no traffic statistics, so BrokerActivity counts the offsets from the first record with a timestamp of at least since to the end
-// of each partition. The count includes transaction markers, and can omit records that a producer sent with an earlier timestamp. It covers only
-// the topics that the principal may describe.
+// BrokerActivity returns the wanted brokers, or all registered brokers if wanted is empty, with the records written to their replicas since a time. See
+// [cluster.Activity].
 func (c *Cluster) BrokerActivity(ctx context.Context, since time.Time, wanted ...int32) ([]BrokerActivity, error) {
-	return cluster.Activity(ctx, c.conn, since, wanted)
+	return cluster.Activity(ctx, c, since, wanted...)
 }

@@ -3,24 +3,21 @@ package admin
 import (
 	"context"
 
-	"kvorum/admin/internal/clone"
+	"kvorum/admin/clone"
 )
 
-// TopicClone is a plan to copy a topic to another name or another cluster. The copy has the same configs and partitions, and the same records in the
-// same order, with their keys, values, headers and timestamps. Records of aborted transactions are omitted. Offsets differ if the source does not
-// start at offset 0 or has gaps. See [clone.Topic].
+// TopicClone is a plan to copy a topic to another name or another cluster. See [clone.Topic].
 type TopicClone = clone.Topic
 
 // ClonePartition is one partition of a TopicClone. See [clone.Partition].
 type ClonePartition = clone.Partition
 
-// PlanClone plans a copy of topic to the topic name in target, which may be c itself. Pass -1 for replicas to keep the replication factor of the
-// source. Call Run on the result to make the copy.
+// PlanClone plans a copy of topic to the topic name in target, which may be c itself. See [clone.PlanTopic].
 func (c *Cluster) PlanClone(ctx context.Context, topic string, target *Cluster, name string, replicas int) (*TopicClone, error) {
-	return clone.PlanTopic(ctx, c.conn, topic, target.conn, name, replicas)
+	return clone.PlanTopic(ctx, c, topic, target, name, replicas)
 }
 
-// FoundBy is the method that translated an offset in a source topic to an offset in its copy.
+// FoundBy is the method that translated an offset in a source topic to an offset in its copy. See [clone.FoundBy].
 type FoundBy = clone.FoundBy
 
 const (
@@ -34,13 +31,10 @@ const (
 	FoundNothing FoundBy = clone.FoundNothing
 )
 
-// ClonedOffset is a planned offset for the target group of a clone. Old and New refer to the target group. See [clone.Offset].
+// ClonedOffset is a planned offset for the target group of a clone. See [clone.Offset].
 type ClonedOffset = clone.Offset
 
-// PlanGroupClone translates the committed offsets of group in c for the group name in target, which may be c itself. Commit the result with
-// target.Seek. topics maps each topic to include to its name in target; nil means all topics under the same names.
-//
-// The target group must have no members. Topics that target lacks are reported as Failures, and the other topics are still planned.
+// PlanGroupClone translates the committed offsets of group in c for the group name in target, which may be c itself. See [clone.PlanGroup].
 func (c *Cluster) PlanGroupClone(ctx context.Context, group string, target *Cluster, name string, topics map[string]string) ([]ClonedOffset, error) {
-	return clone.PlanGroup(ctx, c.conn, group, target.conn, name, topics)
+	return clone.PlanGroup(ctx, c, group, target, name, topics)
 }

@@ -9,7 +9,7 @@ import (
 func TestConversionsCopyEveryField(t *testing.T) {
 	access, migration, kraft := filled[Access](), filled[Migration](), filled[KRaft]()
 	for _, pair := range [][2]any{
-		{*access, access.internal()}, {*access, publicAccess(access.internal())}, {*migration, *migration.internal()}, {*kraft, *kraft.internal()},
+		{*access, access.Internal()}, {*access, publicAccess(access.Internal())}, {*migration, *migration.internal()}, {*kraft, *kraft.internal()},
 	} {
 		for _, side := range pair {
 			for field := range reflect.TypeOf(side).Fields() {

@@ -4,28 +4,25 @@ import (
 	"context"
 
 	"kvorum/admin/declared"
-	"kvorum/admin/internal/reconcile"
+	"kvorum/admin/reconcile"
 )
 
-// Declare plans the changes that bring the cluster to the declared state. It changes nothing. If prune is set, the plan also deletes resources that
-// the declaration owns but does not list.
+// Declare plans the changes that bring the cluster to the declared state. See [reconcile.Plan].
 func (c *Cluster) Declare(ctx context.Context, want *declared.Desired, prune bool) (*declared.Plan, error) {
-	return reconcile.Plan(ctx, c.conn, want, prune)
+	return reconcile.Plan(ctx, c, want, prune)
 }
 
-// DeclaredState returns the current state of the resources that can be declared. It requests only the parts in needs, because a principal that may
-// change topics often may not describe users.
+// DeclaredState returns the current state of the resources that can be declared. See [reconcile.State].
 func (c *Cluster) DeclaredState(ctx context.Context, needs declared.Needs) (*declared.State, error) {
-	return reconcile.State(ctx, c.conn, needs)
+	return reconcile.State(ctx, c, needs)
 }
 
-// DeclaredACL converts an ACL from a plan.
+// DeclaredACL converts an ACL from a plan. See [reconcile.DeclaredACL].
 func DeclaredACL(a declared.ACL) ACL { return reconcile.DeclaredACL(a) }
 
-// DeclaredMoves returns the reassignments that give topics the replication factor or the replica assignment in a plan. It omits partitions that the
-// plan has not created yet.
+// DeclaredMoves returns the reassignments that give topics the replication factor or the replica assignment in a plan. See [reconcile.Moves].
 func (c *Cluster) DeclaredMoves(ctx context.Context, p *declared.Plan) ([]Move, error) {
-	return reconcile.Moves(ctx, c.conn, p)
+	return reconcile.Moves(ctx, c, p)
 }
 
 // Declaring applies a plan from Cluster.Declare. Call Check, then Apply.
@@ -42,7 +39,7 @@ type Declaring struct {
 
 func (d *Declaring) internal() *reconcile.Applier {
 	a := &d.applier
-	a.Cluster, a.Plan, a.Password, a.Done = d.Cluster.conn, d.Plan, d.Password, d.Done
+	a.Cluster, a.Plan, a.Password, a.Done = d.Cluster, d.Plan, d.Password, d.Done
 	return a
 }
 

@@ -1,20 +1,43 @@
 // Package admin is the administrative client for kvorum and Apache Kafka clusters. The command line and the web console are built on it.
 //
-// Call Connect to get a Cluster, whose methods manage topics, groups, ACLs, reassignments and other resources through the brokers. Access holds the
-// connection settings and has the methods that can also reach the controllers directly. Format, Import, Export and Metadata work on a node's
-// directories.
+// Call [Connect] to get a [Cluster], and pass it to a function in the package for your subject:
 //
-// Many changes take two calls: a Plan method returns what would change, and a second method applies the plan. A call that acts on several resources
-// returns Failures if only some of them fail. An error that implements Advising suggests a next step.
+//	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{"localhost:9092"}, Timeout: 30 * time.Second})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	lag, err := groups.Summarize(ctx, c)
 //
-// # Fields and methods of aliases
+// A parameter of type connection.Cluster takes your *Cluster. A parameter of type connection.Access takes an [Access], because that function opens its
+// own connections, usually to the controllers.
 //
-// Most option and result types are aliases for types in the package that implements their subject. The comment of each alias links to the
-// definition, which documents the fields and methods. For example, for NewTopic = topics.NewTopic and Format = storage.Format:
+// # Packages
 //
-//	go doc kvorum/admin/internal/topics.NewTopic
-//	go doc kvorum/admin/storage.Format
+//   - Topics and records: [kvorum/admin/topics], [kvorum/admin/records], [kvorum/admin/offsets], [kvorum/admin/schemas], [kvorum/admin/clone] and
+//     [kvorum/admin/undelete].
+//   - Clients: [kvorum/admin/groups], [kvorum/admin/transactions] and [kvorum/admin/clients].
+//   - Security and policy: [kvorum/admin/security] and [kvorum/admin/guardrails].
+//   - Topics as code: [kvorum/admin/declared] and [kvorum/admin/reconcile].
+//   - Brokers and controllers: [kvorum/admin/cluster], [kvorum/admin/health], [kvorum/admin/quorum] and [kvorum/admin/features].
+//   - Replica placement: [kvorum/admin/reassign] and [kvorum/admin/balancing].
+//   - Mirroring: [kvorum/admin/mirrors], [kvorum/admin/mirrors/cutover] and [kvorum/admin/mirrors/verify].
+//   - Storage: [kvorum/admin/storage], [kvorum/admin/scrub], [kvorum/admin/setaside] and [kvorum/admin/remoteverify].
+//   - Backup, recovery and migration: [kvorum/admin/metadata], [kvorum/admin/restore], [kvorum/admin/retentionholds] and [kvorum/admin/migrate].
 //
-// The offline, recovery and migration tools are in [kvorum/admin/metadata], [kvorum/admin/storage] and [kvorum/admin/migrate]. All other subjects
-// are in admin/internal. Applications should import only admin, because the packages below it can change in any release.
+// # Plans and errors
+//
+// Many changes take two calls: a function whose name starts with Plan returns what would change, and you pass that plan to a second function. Other
+// changes have a dryRun parameter.
+//
+// If a call acts on several resources and only some of them fail, its error is [kvorum/admin/failure.Failures]. An error that implements
+// [kvorum/admin/advice.Advising] suggests a next step. Pass a timeout to [Cluster.Explain] to find out whether no controller is active.
+//
+// # Compatibility
+//
+// A program that uses these packages keeps working with later releases. The exception is a name or a package whose documentation has a paragraph that
+// starts with "Unstable:".
+//
+// Package admin also has a method or an alias for many of their names, such as [Cluster.ListGroups] for [kvorum/admin/groups.List]. Each one links to
+// the full documentation. You can mix the two forms, but new operations are added only to the packages above.
 package admin

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/features"
+	"kvorum/admin/features"
 )
 
 // FeatureReport holds a cluster's feature levels and the available upgrades (KIP-584). See [features.Report].
@@ -18,7 +18,7 @@ type FeatureState = features.State
 // FeatureLevel is a level's number and its name, if it has one. See [features.Level].
 type FeatureLevel = features.Level
 
-// LevelOf returns the FeatureLevel for a level number of a feature.
+// LevelOf returns the FeatureLevel for a level number of a feature. See [features.LevelOf].
 func LevelOf(feature string, number int16) FeatureLevel { return features.LevelOf(feature, number) }
 
 // LevelNews describes what a level enables. See [features.LevelNews].
@@ -30,27 +30,25 @@ type NodeFeatures = features.NodeFeatures
 // FeatureRange is an inclusive range of levels. See [features.Range].
 type FeatureRange = features.Range
 
-// Features returns the state of all features and the levels that each node supports.
+// Features returns the state of all features and the levels that each node supports. See [features.Describe].
 func (c *Cluster) Features(ctx context.Context) (*FeatureReport, error) {
-	return features.Describe(ctx, c.conn)
+	return features.Describe(ctx, c)
 }
 
 // DowngradeReport states whether a cluster can be downgraded to a release. See [features.DowngradeReport].
 type DowngradeReport = features.DowngradeReport
 
-// CheckDowngrade lists the features in use that an earlier release of kvorum, such as "0.9.0", lacks. a.Brokers are controller addresses unless
-// a.ThroughBrokers is set.
+// CheckDowngrade lists the features in use that an earlier release of kvorum, such as "0.9.0", lacks. See [features.CheckDowngrade].
 func (a Access) CheckDowngrade(ctx context.Context, release string) (*DowngradeReport, error) {
-	return features.CheckDowngrade(ctx, a.internal(), release)
+	return features.CheckDowngrade(ctx, a, release)
 }
 
-// Versions sends ApiVersions to one broker or controller. The response lists the node's APIs, its supported features and the cluster's finalized
-// levels.
+// Versions sends ApiVersions to one broker or controller. See [features.Versions].
 func (a Access) Versions(ctx context.Context, address string) (*kmsg.ApiVersionsResponse, error) {
-	return features.Versions(ctx, a.internal(), address)
+	return features.Versions(ctx, a, address)
 }
 
-// Direction is the kind of a feature level change.
+// Direction is the kind of a feature level change. See [features.Direction].
 type Direction = features.Direction
 
 // Directions, with the values of the upgrade types in UpdateFeatures: upgrade, safe downgrade and unsafe downgrade.
@@ -63,26 +61,24 @@ const (
 // FeatureChange is a change of a feature's level. See [features.Change].
 type FeatureChange = features.Change
 
-// PlanFeatures returns the changes that set features to the wanted levels. If wanted is empty, it plans an upgrade of every feature that all brokers
-// serve, up to the default level of a new Apache Kafka cluster.
+// PlanFeatures returns the changes that set features to the wanted levels. See [features.Plan].
 func (c *Cluster) PlanFeatures(ctx context.Context, wanted map[string]int16) ([]FeatureChange, error) {
-	return features.Plan(ctx, c.conn, wanted)
+	return features.Plan(ctx, c, wanted)
 }
 
-// ChangeFeatures applies all of the changes atomically. If dryRun is set, the active controller only validates them.
+// ChangeFeatures applies all of the changes atomically. See [features.Apply].
 func (c *Cluster) ChangeFeatures(ctx context.Context, changes []FeatureChange, d Direction, dryRun bool) error {
-	return features.Apply(ctx, c.conn, changes, d, dryRun)
+	return features.Apply(ctx, c, changes, d, dryRun)
 }
 
-// FeaturesRefused returns the error in an UpdateFeatures response, or nil if the update succeeded.
+// FeaturesRefused returns the error in an UpdateFeatures response, or nil if the update succeeded. See [features.Rejected].
 func FeaturesRefused(resp *kmsg.UpdateFeaturesResponse) error { return features.Rejected(resp) }
 
-// UpdateFeatures sends req to address, which is a broker or the active controller. It fails for Apache Kafka before 3.3, because version 0 of the
-// request has no validate-only mode and would apply a dry run.
+// UpdateFeatures sends req to address, which is a broker or the active controller. See [features.Update].
 func (a Access) UpdateFeatures(ctx context.Context, address string, req *kmsg.UpdateFeaturesRequest, more ...kgo.Opt) (
 	*kmsg.UpdateFeaturesResponse, error,
 ) {
-	return features.Update(ctx, a.internal(), address, req, more...)
+	return features.Update(ctx, a, address, req, more...)
 }
 
 // Special node IDs for NodeAddress.
@@ -91,7 +87,7 @@ const (
 	ActiveController = features.ActiveController
 )
 
-// NodeAddress returns the address of a broker or, if controllers is set, of a controller.
+// NodeAddress returns the address of a broker or, if controllers is set, of a controller. See [features.NodeAddress].
 func (a Access) NodeAddress(ctx context.Context, controllers bool, id int32) (string, error) {
-	return features.NodeAddress(ctx, a.internal(), controllers, id)
+	return features.NodeAddress(ctx, a, controllers, id)
 }

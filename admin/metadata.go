@@ -5,20 +5,16 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin/internal/restore"
 	"kvorum/admin/metadata"
+	"kvorum/admin/restore"
 	"kvorum/internal/kafka"
 )
 
-// Metadata is a read-only view of metadata on disk: the directory of a kvorum or Apache Kafka controller, one .log segment, or one .checkpoint file.
-// It is not safe for concurrent use. See [metadata.Log].
+// Metadata is a read-only view of metadata on disk: the directory of a kvorum or Apache Kafka controller, one .log segment, or one .checkpoint file. See
+// [metadata.Log].
 type Metadata = metadata.Log
 
-// OpenMetadata opens the metadata at path. A directory may be a log directory or the __cluster_metadata-0 directory within one. If a controller is
-// running on the directory, the error wraps metadatalog.ErrLocked.
-//
-// If a kvorum controller was killed, the result contains everything that the controller knew to be committed. Call Complete to check whether that
-// includes every acknowledged change.
+// OpenMetadata opens the metadata at path. See [metadata.Open].
 func OpenMetadata(path string) (*Metadata, error) { return metadata.Open(path) }
 
 // Author identifies the client that requested a change. See [metadata.Author].
@@ -27,40 +23,35 @@ type Author = metadata.Author
 // Authors holds the changes recorded in the nodes' audit logs (docs/operate/audit.md). See [metadata.Authors].
 type Authors = metadata.Authors
 
-// ReadAuthors reads audit log files. Pass the files of all nodes. Partial lines left by a power loss are skipped.
+// ReadAuthors reads audit log files. See [metadata.ReadAuthors].
 func ReadAuthors(files []string) (*Authors, error) { return metadata.ReadAuthors(files) }
 
 // Backup describes a backup of a cluster's metadata, which is stored as a snapshot in Kafka's format. See [metadata.Backup].
 type Backup = metadata.Backup
 
-// Backup writes the committed metadata to dir, which must be empty or not exist, and makes dir accessible only to its owner. a.Brokers must be
-// controller addresses unless a.ThroughBrokers is set. backup.json is written last: if it exists, the backup is complete and durable.
+// Backup writes the committed metadata to dir, which must be empty or not exist, and makes dir accessible only to its owner. See [metadata.CreateBackup].
 func (a Access) Backup(ctx context.Context, dir string, withoutSecrets bool) (*Backup, error) {
-	return metadata.CreateBackup(ctx, a.internal(), dir, withoutSecrets)
+	return metadata.CreateBackup(ctx, a, dir, withoutSecrets)
 }
 
-// ReadBackup reads the backup in dir and verifies its checksum.
+// ReadBackup reads the backup in dir and verifies its checksum. See [metadata.ReadBackup].
 func ReadBackup(dir string) (*Backup, *State, error) { return metadata.ReadBackup(dir) }
 
-// Export writes the metadata of a stopped kvorum controller as a log directory that an Apache Kafka controller can start from. It reverses an Import.
-// See [metadata.Export].
+// Export writes the metadata of a stopped kvorum controller as a log directory that an Apache Kafka controller can start from. See [metadata.Export].
 type Export = metadata.Export
 
 // ExportResult describes what Export wrote. See [metadata.ExportResult].
 type ExportResult = metadata.ExportResult
 
-// Difference is a value in the metadata tree that differs between two states. Before or After is nil if the value is absent from that state.
-// See [metadata.Difference].
+// Difference is a value in the metadata tree that differs between two states. See [metadata.Difference].
 type Difference = metadata.Difference
 
-// Diff calls each for every value at or below path that differs between two states. It reports added and changed values first and then removed
-// values, each in tree order.
+// Diff calls each for every value at or below path that differs between two states. See [metadata.Diff].
 func Diff(before, after *State, path string, each func(Difference) error) error {
 	return metadata.Diff(before, after, path, each)
 }
 
-// Import formats one controller with the metadata of a stopped Apache Kafka quorum. Run it on every controller with the same sources, or with copies
-// of them. All controllers then have the same log, which Raft verifies before the quorum starts. The sources are not modified. See [metadata.Import].
+// Import formats one controller with the metadata of a stopped Apache Kafka quorum. See [metadata.Import].
 type Import = metadata.Import
 
 // ImportPlan describes what an import reads and what it writes. See [metadata.ImportPlan].
@@ -72,7 +63,7 @@ type ImportSource = metadata.ImportSource
 // Change is a metadata log record together with the resource that it changes. See [metadata.Change].
 type Change = metadata.Change
 
-// DumpFormat is the output format of Metadata.Dump.
+// DumpFormat is the output format of Metadata.Dump. See [metadata.DumpFormat].
 type DumpFormat = metadata.DumpFormat
 
 // DumpText writes one human-readable line per batch and per record. DumpJSON writes one JSON object per record, each on its own line.
@@ -81,7 +72,7 @@ const (
 	DumpJSON            = metadata.DumpJSON
 )
 
-// JSONText returns text on one line if it is a JSON object, and encoded as a JSON string otherwise. Control characters are escaped.
+// JSONText returns text on one line if it is a JSON object, and encoded as a JSON string otherwise. See [metadata.JSONText].
 func JSONText(text string) string { return metadata.JSONText(text) }
 
 // FetchMetadata copies the committed metadata log from running kvorum or Apache Kafka controllers into an empty directory, which OpenMetadata can
@@ -93,30 +84,29 @@ func FetchMetadata(ctx context.Context, bootstrap string, timeout time.Duration,
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.FetchMetadata(ctx, dir)
 }
 
-// FetchMetadata is like the FetchMetadata function, but supports TLS and SASL. a.Brokers are controller addresses, or broker addresses if
-// a.ThroughBrokers is set. The principal needs CLUSTER_ACTION on the cluster.
+// FetchMetadata is like the FetchMetadata function, but supports TLS and SASL. See [metadata.Fetch].
 func (a Access) FetchMetadata(ctx context.Context, dir string) error {
-	return metadata.Fetch(ctx, a.internal(), dir)
+	return metadata.Fetch(ctx, a, dir)
 }
 
 // State is the metadata as of one offset. See [metadata.State].
 type State = metadata.State
 
-// EndOfLog is an offset that stands for the end of the metadata.
+// EndOfLog is an offset that stands for the end of the metadata. See [metadata.EndOfLog].
 const EndOfLog = metadata.EndOfLog
 
-// FetchHistory is like FetchMetadata, but copies everything that the controllers still have: their oldest snapshot and all later records.
+// FetchHistory is like FetchMetadata, but copies everything that the controllers still have: their oldest snapshot and all later records. See
+// [metadata.FetchHistory].
 func (a Access) FetchHistory(ctx context.Context, dir string) error {
-	return metadata.FetchHistory(ctx, a.internal(), dir)
+	return metadata.FetchHistory(ctx, a, dir)
 }
 
-// History fetches the full metadata log of the running controllers and passes it to do. The copy is deleted when do returns.
+// History fetches the full metadata log of the running controllers and passes it to do. See [metadata.History].
 func (a Access) History(ctx context.Context, do func(*Metadata) error) error {
-	return metadata.History(ctx, a.internal(), do)
+	return metadata.History(ctx, a, do)
 }
 
-// Node is an entry in the metadata tree: a directory, or a leaf with a value. Children are generated on demand, so a tree of a million partitions
-// needs no additional memory. See [metadata.Node].
+// Node is an entry in the metadata tree: a directory, or a leaf with a value. See [metadata.Node].
 type Node = metadata.Node
 
 // Recovery creates a new quorum from copies of the metadata after a majority of the controllers has been permanently lost. Every broker has such a
@@ -148,7 +138,7 @@ type RecoveryPlan = metadata.RecoveryPlan
 
 // Plan reads the copies, and asks the brokers in the latest copy for their metadata offsets. Nothing is written.
 func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
-	return r.internal().Plan(ctx, a.internal())
+	return r.internal().Plan(ctx, a)
 }
 
 // RecoveryBroker describes a registered broker's position in the metadata log. See [metadata.RecoveryBroker].
@@ -160,28 +150,26 @@ type RecoveryCopy = metadata.RecoveryCopy
 // RecoveryState describes a broker's copy of the metadata and the quorum recovery that it takes part in. See [metadata.RecoveryState].
 type RecoveryState = metadata.RecoveryState
 
-// RecoveryStates returns the recovery state of every broker.
+// RecoveryStates returns the recovery state of every broker. See [metadata.RecoveryStates].
 func (a Access) RecoveryStates(ctx context.Context) ([]RecoveryState, error) {
-	return metadata.RecoveryStates(ctx, a.internal())
+	return metadata.RecoveryStates(ctx, a)
 }
 
-// GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
-// controllers that this recovery created.
+// GiveUpRecovery releases the brokers' promises to a recovery. See [metadata.GiveUpRecovery].
 func (a Access) GiveUpRecovery(ctx context.Context, id kafka.UUID) ([]RecoveryState, error) {
-	return metadata.GiveUpRecovery(ctx, a.internal(), id)
+	return metadata.GiveUpRecovery(ctx, a, id)
 }
 
-// BegunRecovery returns the ID of the recovery whose output directory is dir.
+// BegunRecovery returns the ID of the recovery whose output directory is dir. See [metadata.BegunRecovery].
 func BegunRecovery(dir string) (kafka.UUID, error) { return metadata.BegunRecovery(dir) }
 
 // Run plans the recovery, obtains each broker's promise to follow only the new quorum, and writes a directory for each controller. After a failure,
 // run it again with the same output directory. Brokers that have promised stop fetching metadata, so the same copy is selected.
 func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
-	return r.internal().Run(ctx, a.internal())
+	return r.internal().Run(ctx, a)
 }
 
-// RestoredKind is a kind of resource that can be restored from a backup. Kinds are restored in the order below, so that ACLs protect a topic before
-// it exists.
+// RestoredKind is a kind of resource that can be restored from a backup. See [restore.Kind].
 type RestoredKind = restore.Kind
 
 // Kinds of resources in a backup.
@@ -195,10 +183,10 @@ const (
 	RestoreGuardrails RestoredKind = restore.Guardrails
 )
 
-// RestoredKinds lists all kinds in restore order.
+// RestoredKinds lists all kinds in restore order. See [restore.Kinds].
 var RestoredKinds = restore.Kinds
 
-// RestoredState is the outcome for one item of a backup.
+// RestoredState is the outcome for one item of a backup. See [restore.State].
 type RestoredState = restore.State
 
 // Outcomes of a restore. An item that differs from the backup is left unchanged in the cluster.
@@ -214,10 +202,9 @@ const (
 // Restored is the result for one item of a backup. See [restore.Result].
 type Restored = restore.Result
 
-// Restore creates the resources of a backup that are missing from a running cluster. If dryRun is set, it only reports them. It never deletes or
-// changes existing resources. Topics are created empty, with new IDs and new replica assignments. Restore is safe to retry after a failure.
+// Restore creates the resources of a backup that are missing from a running cluster. See [restore.FromBackup].
 func (c *Cluster) Restore(ctx context.Context, from *State, kinds []RestoredKind, dryRun bool) ([]Restored, error) {
-	return restore.FromBackup(ctx, c.conn, from, kinds, dryRun)
+	return restore.FromBackup(ctx, c, from, kinds, dryRun)
 }
 
 func (r *Recovery) internal() *metadata.Recovery { return (*metadata.Recovery)(r) }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/admin/connection"
 	"kvorum/admin/migrate"
 	"kvorum/migration"
 	"kvorum/migration/export"
@@ -89,7 +90,7 @@ func (m *Migration) Export(ctx context.Context, file string) (_ *export.Export, 
 	return m.internal().Export(ctx, file)
 }
 
-// ReadZooKeeperExport reads a file written by Migration.Export into memory. If the file is truncated or modified, the error includes the line number.
+// ReadZooKeeperExport reads a file written by Migration.Export into memory. See [migrate.ReadZooKeeperExport].
 func ReadZooKeeperExport(file string) (*export.Export, *znode.Tree, error) {
 	return migrate.ReadZooKeeperExport(file)
 }
@@ -102,8 +103,8 @@ func (m *Migration) LocateZooKeeper(ctx context.Context) (string, error) {
 // CheckCluster returns an error unless the brokers in Bootstrap have the cluster ID that is stored in ZooKeeper.
 func (m *Migration) CheckCluster(ctx context.Context) error { return m.internal().CheckCluster(ctx) }
 
-// ZooKeeperRestore describes the changes that bring ZooKeeper up to date with the metadata log after a finalized migration.
-// See [migrate.ZooKeeperRestore].
+// ZooKeeperRestore describes the changes that bring ZooKeeper up to date with the metadata log after a finalized migration. See
+// [migrate.ZooKeeperRestore].
 type ZooKeeperRestore = migrate.ZooKeeperRestore
 
 // Restore updates ZooKeeper to the end of the metadata log of a finalized migration, so that brokers can start in ZooKeeper mode again. It starts
@@ -125,10 +126,9 @@ func MigrationProgress(ctx context.Context, bootstrap string, timeout time.Durat
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.MigrationProgress(ctx)
 }
 
-// MigrationProgress is like the MigrationProgress function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is
-// set.
+// MigrationProgress is like the MigrationProgress function, but supports TLS and SASL. See [migrate.Progress].
 func (a Access) MigrationProgress(ctx context.Context) (p *progress.Progress, address string, err error) {
-	return migrate.Progress(ctx, a.internal())
+	return migrate.Progress(ctx, a)
 }
 
 // AlterMigration requests a migration action from the active controller among those at bootstrap, and waits for it to complete. If another controller
@@ -137,9 +137,9 @@ func AlterMigration(ctx context.Context, bootstrap string, action protocol.Migra
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.AlterMigration(ctx, action)
 }
 
-// AlterMigration is like the AlterMigration function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+// AlterMigration is like the AlterMigration function, but supports TLS and SASL. See [migrate.Alter].
 func (a Access) AlterMigration(ctx context.Context, action protocol.MigrationAction) error {
-	return migrate.Alter(ctx, a.internal(), action)
+	return migrate.Alter(ctx, a, action)
 }
 
 // VerifySettings compares the configs of the controllers with the configs of the brokers. A comparison that is not possible is a blocking finding. Call it
@@ -173,9 +173,9 @@ func (k *KRaft) internal() *migrate.KRaft {
 	}
 }
 
-func optionalAccess(a *Access) *migrate.Access {
+func optionalAccess(a *Access) connection.Access {
 	if a == nil {
 		return nil
 	}
-	return new(a.internal())
+	return *a
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/quorum"
+	"kvorum/admin/quorum"
 	"kvorum/internal/kafka"
 )
 
@@ -22,9 +22,9 @@ func Quorum(ctx context.Context, bootstrap string, timeout time.Duration) (*Quor
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.Quorum(ctx)
 }
 
-// Quorum is like the Quorum function, but supports TLS and SASL. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+// Quorum is like the Quorum function, but supports TLS and SASL. See [quorum.Describe].
 func (a Access) Quorum(ctx context.Context) (*QuorumStatus, error) {
-	return quorum.Describe(ctx, a.internal())
+	return quorum.Describe(ctx, a)
 }
 
 // DescribeQuorum returns the DescribeQuorum response, which has exactly one partition, and the DescribeCluster response. bootstrap is a
@@ -36,29 +36,25 @@ func DescribeQuorum(ctx context.Context, bootstrap string, controllers bool, tim
 	return Access{Brokers: strings.Split(bootstrap, ","), Timeout: timeout}.DescribeQuorum(ctx, controllers)
 }
 
-// UnregisterController removes a controller's registration, which requires metadata.version 4.4-IV2. A running controller registers again. a.Brokers
-// are controller addresses if controllers is set, and broker addresses otherwise.
+// UnregisterController removes a controller's registration, which requires metadata.version 4.4-IV2. See [quorum.UnregisterController].
 func (a Access) UnregisterController(ctx context.Context, id kafka.NodeID, controllers bool) error {
-	return quorum.UnregisterController(ctx, a.internal(), id, controllers)
+	return quorum.UnregisterController(ctx, a, id, controllers)
 }
 
 // VoterChange is a plan to add one controller to the quorum or to remove one. See [quorum.VoterChange].
 type VoterChange = quorum.VoterChange
 
-// PlanVoterChange plans adding or removing a controller, based on the current state of the quorum. It returns an error for a change that the quorum
-// would reject.
+// PlanVoterChange plans adding or removing a controller, based on the current state of the quorum. See [quorum.PlanVoterChange].
 func (a Access) PlanVoterChange(ctx context.Context, add bool, id kafka.NodeID) (*VoterChange, error) {
-	return quorum.PlanVoterChange(ctx, a.internal(), add, id)
+	return quorum.PlanVoterChange(ctx, a, add, id)
 }
 
-// PlanVoterChanges is like PlanVoterChange for several controllers, which are changed one after another.
+// PlanVoterChanges is like PlanVoterChange for several controllers, which are changed one after another. See [quorum.PlanVoterChanges].
 func (a Access) PlanVoterChanges(ctx context.Context, add bool, ids []kafka.NodeID) ([]*VoterChange, error) {
-	return quorum.PlanVoterChanges(ctx, a.internal(), add, ids)
+	return quorum.PlanVoterChanges(ctx, a, add, ids)
 }
 
-// ChangeVoters applies a plan and returns once the quorum has changed. It retries across controller failovers until ctx ends. a.Brokers are
-// controller addresses if controllers is set, and otherwise brokers, which forward the request. If a controller is removed but unregistering it
-// fails, the removal stays in effect, and a new plan completes it.
+// ChangeVoters applies a plan and returns once the quorum has changed. See [quorum.ChangeVoters].
 func (a Access) ChangeVoters(ctx context.Context, plan *VoterChange, controllers bool) error {
-	return quorum.ChangeVoters(ctx, a.internal(), plan, controllers)
+	return quorum.ChangeVoters(ctx, a, plan, controllers)
 }

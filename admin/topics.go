@@ -4,115 +4,114 @@ import (
 	"context"
 	"time"
 
-	"kvorum/admin/internal/topics"
-	"kvorum/admin/internal/undelete"
+	"kvorum/admin/topics"
+	"kvorum/admin/undelete"
 )
 
-// Topics administers the topics of a cluster through its brokers.
+// Topics has the functions of [kvorum/admin/topics] as methods.
 type Topics struct {
-	client *topics.Client
+	cluster *Cluster
 }
 
-// Topics returns a client for the cluster's topics. The caller must Close it.
-func (c *Cluster) Topics() *Topics { return &Topics{client: topics.NewClient(c.conn)} }
+// Topics returns the methods for the cluster's topics.
+func (c *Cluster) Topics() *Topics { return &Topics{c} }
 
-// Close closes the client's connections.
-func (t *Topics) Close() { t.client.Close() }
+// Close does nothing, because Topics uses the connections of its Cluster.
+func (t *Topics) Close() {}
 
 // Topic describes a topic. See [topics.Topic].
 type Topic = topics.Topic
 
-// Partition is one partition of a Topic. Leader is -1 if it has none. See [topics.Partition].
+// Partition is one partition of a Topic. See [topics.Partition].
 type Partition = topics.Partition
 
-// NewTopic specifies a topic to create. Set Partitions or ReplicationFactor to -1 for the cluster's default. See [topics.NewTopic].
+// NewTopic specifies a topic to create. See [topics.NewTopic].
 type NewTopic = topics.NewTopic
 
-// Create creates topics. If dryRun is set, it only validates them. If only some topics are rejected, the error is Failures.
-func (t *Topics) Create(ctx context.Context, topics []NewTopic, dryRun bool) error {
-	return t.client.Create(ctx, topics, dryRun)
+// Create creates topics. See [topics.Create].
+func (t *Topics) Create(ctx context.Context, list []NewTopic, dryRun bool) error {
+	return topics.Create(ctx, t.cluster, list, dryRun)
 }
 
-// Delete deletes topics. RestoreTopic can undo a deletion while the brokers retain the topic. If only some deletions fail, the error is Failures.
+// Delete deletes topics. See [topics.Delete].
 func (t *Topics) Delete(ctx context.Context, names []string) error {
-	return t.client.Delete(ctx, names)
+	return topics.Delete(ctx, t.cluster, names)
 }
 
-// AddPartitions increases a topic's partition count to total. If dryRun is set, it only validates the change.
+// AddPartitions increases a topic's partition count to total. See [topics.AddPartitions].
 func (t *Topics) AddPartitions(ctx context.Context, name string, total int32, dryRun bool) error {
-	return t.client.AddPartitions(ctx, name, total, dryRun)
+	return topics.AddPartitions(ctx, t.cluster, name, total, dryRun)
 }
 
-// AlterConfigs sets and removes configs of a topic. If dryRun is set, it only validates the change.
+// AlterConfigs sets and removes configs of a topic. See [topics.AlterConfigs].
 func (t *Topics) AlterConfigs(ctx context.Context, name string, set map[string]string, remove []string, dryRun bool) error {
-	return t.client.AlterConfigs(ctx, name, set, remove, dryRun)
+	return topics.AlterConfigs(ctx, t.cluster, name, set, remove, dryRun)
 }
 
-// List returns all topics, sorted by name. It includes internal topics only if internal is set.
+// List returns all topics, sorted by name. See [topics.List].
 func (t *Topics) List(ctx context.Context, internal bool) ([]Topic, error) {
-	return t.client.List(ctx, internal)
+	return topics.List(ctx, t.cluster, internal)
 }
 
-// Describe returns the named topics with the configs that are set on them. If some topics do not exist, it returns the others together with Failures.
+// Describe returns the named topics with the configs that are set on them. See [topics.Describe].
 func (t *Topics) Describe(ctx context.Context, names []string) ([]Topic, error) {
-	return t.client.Describe(ctx, names)
+	return topics.Describe(ctx, t.cluster, names)
 }
 
-// ConfigChanges returns the changes that AlterConfigs would make to a topic.
+// ConfigChanges returns the changes that AlterConfigs would make to a topic. See [topics.ConfigChanges].
 func (t *Topics) ConfigChanges(ctx context.Context, topic string, set map[string]string, remove []string) ([]ConfigChange, error) {
-	return t.client.ConfigChanges(ctx, topic, set, remove)
+	return topics.ConfigChanges(ctx, t.cluster, topic, set, remove)
 }
 
 // ReplicaSize is the size and lag of one replica. See [topics.ReplicaSize].
 type ReplicaSize = topics.ReplicaSize
 
-// Sizes returns the size of each replica of the topics, sorted by topic, partition and broker. It omits the replicas of brokers that do not respond
-// in time, and future replicas that are being copied to another log directory.
-func (t *Topics) Sizes(ctx context.Context, topics []Topic) []ReplicaSize {
-	return t.client.Sizes(ctx, topics)
+// Sizes returns the size of each replica of the topics, sorted by topic, partition and broker. See [topics.Sizes].
+func (t *Topics) Sizes(ctx context.Context, list []Topic) []ReplicaSize {
+	return topics.Sizes(ctx, t.cluster, list)
 }
 
-// Configs returns all effective configs of a topic, including inherited ones, sorted by name. Configs that are set on the topic have the Source
-// DYNAMIC_TOPIC_CONFIG.
+// Configs returns all effective configs of a topic, including inherited ones, sorted by name. See [topics.Configs].
 func (t *Topics) Configs(ctx context.Context, name string) ([]BrokerConfig, error) {
-	return t.client.Configs(ctx, name)
+	return topics.Configs(ctx, t.cluster, name)
 }
 
-// ConfigValues returns the effective values of the given configs, or of all configs if there are no keys, by topic and config name. It sends one request
-// per 1,000 topics, and omits the topics that do not exist or whose configs the principal may not describe.
-func (t *Topics) ConfigValues(ctx context.Context, topics []string, keys ...string) (map[string]map[string]string, error) {
-	return t.client.ConfigValues(ctx, topics, keys...)
+// ConfigValues returns the effective values of the given configs, or of all configs if there are no keys, by topic and config name. See
+// [topics.ConfigValues].
+func (t *Topics) ConfigValues(ctx context.Context, list []string, keys ...string) (map[string]map[string]string, error) {
+	return topics.ConfigValues(ctx, t.cluster, list, keys...)
 }
 
-// Metadata returns a topic's partitions without its configs. Unlike Describe, it does not require the DESCRIBE_CONFIGS permission.
+// Metadata returns a topic's partitions without its configs. See [topics.Metadata].
 func (t *Topics) Metadata(ctx context.Context, name string) (Topic, error) {
-	return t.client.Metadata(ctx, name)
+	return topics.Metadata(ctx, t.cluster, name)
 }
 
 // TopicNames is a list of topic names and patterns. See [topics.Names].
 type TopicNames = topics.Names
 
-// ParseTopicNames parses topic names and glob patterns with * and ?. If regex is set, every word is a regular expression that must match a whole
-// name.
+// ParseTopicNames parses topic names and glob patterns with * and ?. See [topics.ParseNames].
 func ParseTopicNames(words []string, regex bool) (TopicNames, error) {
 	return topics.ParseNames(words, regex)
 }
 
-// Find returns the cluster's topics that match names, as TopicNames.Select does. Patterns do not match internal topics.
+// Find returns the cluster's topics that match names, as TopicNames.Select does. See [topics.Find].
 func (t *Topics) Find(ctx context.Context, names TopicNames) ([]Topic, error) {
-	return t.client.Find(ctx, names)
+	return topics.Find(ctx, t.cluster, names)
 }
 
-// Offsets sets Start and End for the partitions of topics. They stay nil for a partition that has no leader or whose leader does not respond in time.
-func (t *Topics) Offsets(ctx context.Context, topics []Topic) { t.client.Offsets(ctx, topics) }
+// Offsets sets Start and End for the partitions of topics. See [topics.Offsets].
+func (t *Topics) Offsets(ctx context.Context, list []Topic) {
+	topics.Offsets(ctx, t.cluster, list)
+}
 
 // Tiering describes the local and remote tiers of a partition. See [topics.Tiering].
 type Tiering = topics.Tiering
 
-// Tiers sets Tiering for the partitions of the topics whose Configs enable tiered storage.
-func (t *Topics) Tiers(ctx context.Context, topics []Topic) { t.client.Tiers(ctx, topics) }
+// Tiers sets Tiering for the partitions of the topics whose Configs enable tiered storage. See [topics.Tiers].
+func (t *Topics) Tiers(ctx context.Context, list []Topic) { topics.Tiers(ctx, t.cluster, list) }
 
-// Restorable indicates whether a topic can be restored after it is deleted.
+// Restorable indicates whether a topic can be restored after it is deleted. See [undelete.Restorable].
 type Restorable = undelete.Restorable
 
 // The values are ordered from the worst to the best outcome.
@@ -125,46 +124,45 @@ const (
 // RestoreForecast predicts whether RestoreTopic can restore a topic that is deleted now. See [undelete.RestoreForecast].
 type RestoreForecast = undelete.RestoreForecast
 
-// ForecastRestore predicts, for each of the topics that exists, whether it could be restored if it were deleted now. That requires
-// an in-sync replica of every partition on a broker that retains deleted topics and has the disk space for it. If a broker does not
-// respond, or the principal may not describe it, the forecast is MaybeRestorable rather than an error.
+// ForecastRestore predicts, for each of the topics that exists, whether it could be restored if it were deleted now. See [undelete.ForecastRestore].
 func (t *Topics) ForecastRestore(ctx context.Context, names []string) map[string]RestoreForecast {
-	return undelete.ForecastRestore(ctx, t.client, names)
+	return undelete.ForecastRestore(ctx, t.cluster, names)
 }
 
 // DeletedTopic is a deleted topic whose logs the brokers still retain. See [undelete.DeletedTopic].
 type DeletedTopic = undelete.DeletedTopic
 
-// DeletedTopics returns the deleted topics that can be restored, sorted by name.
+// DeletedTopics returns the deleted topics that can be restored, sorted by name. See [undelete.DeletedTopics].
 func (a Access) DeletedTopics(ctx context.Context) ([]*DeletedTopic, error) {
-	return undelete.DeletedTopics(ctx, a.internal())
+	return undelete.DeletedTopics(ctx, a)
 }
 
-// PlanPurge returns the topic that PurgeTopic would remove. If no broker retains the logs of a topic that is given by ID, only ID and Name are set, and
-// Name is the ID.
+// PlanPurge returns the topic that PurgeTopic would remove. See [undelete.PlanPurge].
 func (a Access) PlanPurge(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
-	return undelete.PlanPurge(ctx, a.internal(), nameOrID)
+	return undelete.PlanPurge(ctx, a, nameOrID)
 }
 
-// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers.
+// PurgeTopic permanently removes a retained topic, given its name or ID, from the brokers. See [undelete.PurgeTopic].
 func (a Access) PurgeTopic(ctx context.Context, nameOrID string) (*DeletedTopic, error) {
-	return undelete.PurgeTopic(ctx, a.internal(), nameOrID)
+	return undelete.PurgeTopic(ctx, a, nameOrID)
 }
 
-// DeleteForGood is like Delete, but also purges the topics from the running brokers, so that they cannot be restored.
+// DeleteForGood is like Delete, but also purges the topics from the running brokers, so that they cannot be restored. See [undelete.DeleteForGood].
 func (t *Topics) DeleteForGood(ctx context.Context, names []string) error {
-	return undelete.DeleteForGood(ctx, t.client, names)
+	return undelete.DeleteForGood(ctx, t.cluster, names)
 }
 
 // KeptFor returns how long brokers retain deleted topics, or 0 if they retain none or do not report it.
 //
 // Deprecated: KeptFor reads one broker's config, and ignores disk space and the location of the replicas. Use ForecastRestore.
-func (t *Topics) KeptFor(ctx context.Context) time.Duration { return undelete.KeptFor(ctx, t.client) }
+func (t *Topics) KeptFor(ctx context.Context) time.Duration {
+	return undelete.KeptFor(ctx, t.cluster)
+}
 
 // Restoration holds the options for RestoreTopic. See [undelete.Restoration].
 type Restoration = undelete.Restoration
 
-// TransactionEnd is the outcome to apply to open transactions.
+// TransactionEnd is the outcome to apply to open transactions. See [undelete.TransactionEnd].
 type TransactionEnd = undelete.TransactionEnd
 
 // Outcomes for open transactions.
@@ -173,8 +171,7 @@ const (
 	AbortOpen  TransactionEnd = undelete.AbortOpen
 )
 
-// RestoreTopic restores a deleted topic, given its name or ID. It may return the topic together with an error: the retained topic was then found, but
-// restoring it or ending its open transactions failed.
+// RestoreTopic restores a deleted topic, given its name or ID. See [undelete.RestoreTopic].
 func (a Access) RestoreTopic(ctx context.Context, nameOrID string, how Restoration) (*DeletedTopic, error) {
-	return undelete.RestoreTopic(ctx, a.internal(), nameOrID, how)
+	return undelete.RestoreTopic(ctx, a, nameOrID, how)
 }

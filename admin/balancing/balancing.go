@@ -1,5 +1,8 @@
-// Package balancing extends package admin with the operator's side of the balancer: its status, pauses, maintenance marks and broker decommissions.
-// Unlike admin, this package can change in any release.
+// Package balancing controls the balancer, which runs on the active controller: read its status, pause it, mark a broker for maintenance, or decommission
+// a broker. To plan and run reassignments yourself, use [kvorum/admin/reassign].
+//
+// Call [New] once and keep the [Client], which remembers the route to the controller between polls. The error matches [ErrUnsupported] if the cluster has
+// no balancer.
 package balancing
 
 import (
@@ -7,14 +10,16 @@ import (
 	"errors"
 	"fmt"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/protocol"
 	"kvorum/protocol/balancer"
 )
 
 // ErrUnsupported is the error of every request to a cluster whose active controller has no balancer.
-var ErrUnsupported = fmt.Errorf("this cluster has no balancer: %w", conn.ErrNotServed)
+var ErrUnsupported = errNoBalancer
+
+var errNoBalancer = fmt.Errorf("this cluster has no balancer: %w", conn.ErrNotServed)
 
 // Client sends requests to the balancer of a cluster. It is not safe for concurrent use.
 type Client struct {
@@ -22,7 +27,7 @@ type Client struct {
 }
 
 // New returns a client that uses the connections of c. It sends no request.
-func New(c *admin.Cluster) *Client {
+func New(c connection.Cluster) *Client {
 	return &Client{
 		describe: conn.ControllerClient{Cluster: conn.Of(c), Key: protocol.KeyDescribeBalancer},
 		alter:    conn.ControllerClient{Cluster: conn.Of(c), Key: protocol.KeyAlterBalancer},

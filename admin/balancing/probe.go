@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/protocol/balancer"
 )
 
@@ -17,7 +17,9 @@ const probePlanMoves = 10
 
 // Probe requests the balancer's status in the background, for a caller that uses it only to annotate another result. The caller must call wait, and
 // may call it repeatedly. wait returns nil if the status is not available for any reason, such as a missing permission or a cluster without a balancer.
-func Probe(ctx context.Context, c *admin.Cluster) (wait func() *balancer.Status) {
+//
+// Unstable: Probe is exported only for kvorum's own packages.
+func Probe(ctx context.Context, c connection.Cluster) (wait func() *balancer.Status) {
 	result := make(chan *balancer.Status, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(ctx, probeTimeout)

@@ -31,12 +31,16 @@ func Marked(s *balancer.Status, broker int32) bool {
 }
 
 // Executes reports whether the balancer runs its plans, as opposed to only reporting them. A pause does not change the result.
+//
+// Unstable: Executes is exported only for kvorum's own packages.
 func Executes(s *balancer.Status) bool {
 	return s != nil && (s.Mode == balancer.ModeAuto ||
 		slices.ContainsFunc(s.Decommissions, func(d balancer.Decommission) bool { return d.State != balancer.DecommissionDone }))
 }
 
 // GoalOf returns the goal for which the balancer is moving a partition, or "" if the balancer is not moving it.
+//
+// Unstable: GoalOf is exported only for kvorum's own packages.
 func GoalOf(s *balancer.Status, topic string, partition int32) string {
 	if s == nil {
 		return ""

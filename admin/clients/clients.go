@@ -1,5 +1,6 @@
-// Package clients extends package admin with the clients that are connected to a cluster, and with client metrics subscriptions (KIP-714). Unlike
-// admin, this package can change in any release.
+// Package clients lists the clients that are connected to a cluster, and manages client metrics subscriptions (KIP-714).
+//
+// [List] merges the reports of all brokers. Check the gaps in the [Report] to see whether a broker is missing from it.
 package clients
 
 import (
@@ -7,7 +8,7 @@ import (
 	"errors"
 	"slices"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	documents "kvorum/protocol/clients"
@@ -15,17 +16,17 @@ import (
 
 // These types are documented in package protocol/clients.
 type (
-	// Client is the connections and telemetry instances that have the same Identity.
+	// Client is the connections and telemetry instances that have the same Identity. See [documents.Client].
 	Client = documents.Client
-	// Identity is the client ID, principal, host and software of a Client.
+	// Identity is the client ID, principal, host and software of a Client. See [documents.Identity].
 	Identity = documents.Identity
-	// Filter selects clients by their Identity.
+	// Filter selects clients by their Identity. See [documents.Filter].
 	Filter = documents.Filter
-	// Activity counts requests, errors, bytes, latency and throttle time.
+	// Activity counts requests, errors, bytes, latency and throttle time. See [documents.Activity].
 	Activity = documents.Activity
-	// Details lists the connections, APIs, errors and instances of a Client.
+	// Details lists the connections, APIs, errors and instances of a Client. See [documents.Details].
 	Details = documents.Details
-	// Instance is a client instance with its latest pushed metrics.
+	// Instance is a client instance with its latest pushed metrics. See [documents.Instance].
 	Instance = documents.Instance
 )
 
@@ -73,18 +74,18 @@ const (
 
 // List returns the selected clients without their Details. It requires DESCRIBE_CONFIGS on the cluster. It fails only if no broker reports its
 // clients.
-func List(ctx context.Context, c *admin.Cluster, s Selection) (*Report, error) {
+func List(ctx context.Context, c connection.Cluster, s Selection) (*Report, error) {
 	return query(ctx, conn.Of(c), s.Brokers, documents.Query{Filter: s.Filter})
 }
 
 // Describe is like List for one client, with its Details. The report has no clients if that client is not connected.
-func Describe(ctx context.Context, c *admin.Cluster, id Identity) (*Report, error) {
+func Describe(ctx context.Context, c connection.Cluster, id Identity) (*Report, error) {
 	return query(ctx, conn.Of(c), nil, documents.Query{Filter: Filter{Internal: true}, Client: &id, Details: true})
 }
 
 // Find is like Describe for the selected clients whose client ID is name. If there are none and name is a client instance ID, it returns the client that
 // the instance belongs to, without that client's other instances.
-func Find(ctx context.Context, c *admin.Cluster, name string, s Selection) (*Report, error) {
+func Find(ctx context.Context, c connection.Cluster, name string, s Selection) (*Report, error) {
 	report, err := query(ctx, conn.Of(c), s.Brokers, documents.Query{Filter: s.Filter, ClientID: &name, Details: true})
 	instance, invalid := kafka.ParseUUID(name)
 	if err != nil || len(report.Clients) > 0 || invalid != nil || instance.IsZero() {

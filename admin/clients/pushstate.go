@@ -3,6 +3,8 @@ package clients
 import "slices"
 
 // PushState specifies whether a client pushes metrics, and if not, why.
+//
+// Unstable: PushState is exported only for kvorum's own packages.
 type PushState int
 
 // The values of PushState.
@@ -17,6 +19,8 @@ const (
 
 // PushStateOf returns the state of a client that has Details. allBrokers specifies that every broker has reported the client. A client pushes to only one
 // broker, so the other brokers cannot tell that it pushes nothing.
+//
+// Unstable: PushStateOf is exported only for kvorum's own packages.
 func PushStateOf(c *Client, allBrokers bool) PushState {
 	instances := c.Details.Instances
 	switch {

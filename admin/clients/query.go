@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvorum/admin/internal/advice"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/advice"
+	"kvorum/admin/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/protocol"
 	documents "kvorum/protocol/clients"
@@ -38,7 +38,7 @@ func query(ctx context.Context, c *conn.Cluster, wanted []int32, q documents.Que
 	}
 	api := conn.BrokerAPI{Key: protocol.KeyDescribeClients, Unsupported: ErrNotSupported} // Its version check does not appear as another client.
 	results := make([]result, len(brokers))
-	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		results[i].broker = b.ID
 		results[i].err = api.Query(ctx, c.Access, b.Address(), q, &results[i].response)
 	})

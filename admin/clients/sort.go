@@ -6,6 +6,8 @@ import (
 )
 
 // Order is a sort order of clients.
+//
+// Unstable: Order is exported only for kvorum's own packages.
 type Order string
 
 // The sort orders. Those that refer to an Activity put the highest value first.
@@ -22,9 +24,13 @@ const (
 )
 
 // Orders lists all sort orders.
+//
+// Unstable: Orders is exported only for kvorum's own packages.
 var Orders = []Order{ByClientID, ByPrincipal, BySoftware, ByConnections, ByRequests, ByBytes, ByLatency, ByErrors, ByThrottle}
 
 // Sort sorts clients by their Recent activity, or by their Total activity if total is set. Ties are sorted by Identity.
+//
+// Unstable: Sort is exported only for kvorum's own packages.
 func Sort(clients []Client, by Order, total bool) {
 	slices.SortFunc(clients, func(a, b Client) int {
 		order := by.Compare(&a, &b, total)

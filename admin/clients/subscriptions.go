@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 )
 
@@ -41,7 +41,7 @@ type Subscription struct {
 }
 
 // Subscriptions returns all subscriptions, sorted by name. It requires DESCRIBE_CONFIGS on the cluster.
-func Subscriptions(ctx context.Context, c *admin.Cluster) ([]Subscription, error) {
+func Subscriptions(ctx context.Context, c connection.Cluster) ([]Subscription, error) {
 	names, err := subscriptionNames(ctx, conn.Of(c))
 	if err != nil {
 		return nil, fmt.Errorf("list client metrics subscriptions: %w", err)
@@ -108,7 +108,7 @@ func splitList(value string) []string {
 }
 
 // SetSubscription creates or replaces a subscription. It requires ALTER_CONFIGS on the cluster. If dryRun is set, it only validates the change.
-func SetSubscription(ctx context.Context, c *admin.Cluster, s Subscription, dryRun bool) error {
+func SetSubscription(ctx context.Context, c connection.Cluster, s Subscription, dryRun bool) error {
 	for _, condition := range s.Match {
 		if strings.Contains(condition, ",") {
 			return fmt.Errorf("set subscription %s: the condition %s contains a comma, which Kafka treats as the start of another condition", s.Name, condition)
@@ -130,7 +130,7 @@ func SetSubscription(ctx context.Context, c *admin.Cluster, s Subscription, dryR
 
 // DeleteSubscription deletes a subscription, and succeeds if it does not exist. It requires ALTER_CONFIGS on the cluster. If dryRun is set, it only
 // validates the change.
-func DeleteSubscription(ctx context.Context, c *admin.Cluster, name string, dryRun bool) error {
+func DeleteSubscription(ctx context.Context, c connection.Cluster, name string, dryRun bool) error {
 	all := []string{configMetrics, configInterval, configMatch}
 	if err := cluster.AlterConfigs(ctx, conn.Of(c), kmsg.ConfigResourceTypeClientMetrics, name, nil, all, dryRun); err != nil {
 		return fmt.Errorf("delete subscription %s: %w", name, err)

@@ -38,6 +38,8 @@ type Entry struct {
 }
 
 // ParseResource parses a resource pattern: topic:orders (literal), 'topic:orders-*' (prefixed), 'topic:*' (all topics) or cluster.
+//
+// Unstable: ParseResource is exported only for kvorum's own packages.
 func ParseResource(text string) (Resource, error) {
 	kind, name, named := strings.Cut(text, ":")
 	r := Resource{Name: name, Pattern: kmsg.ACLResourcePatternTypeLiteral}

@@ -20,6 +20,8 @@ var retentionLimits = []struct{ key, policy, effect string }{
 }
 
 // RetentionConfigs returns the topic configs that determine when records are deleted.
+//
+// Unstable: RetentionConfigs is exported only for kvorum's own packages.
 func RetentionConfigs() []string {
 	keys := []string{cleanupPolicy}
 	for _, l := range retentionLimits {

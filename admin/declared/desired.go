@@ -1,5 +1,5 @@
 // Package declared implements topics as code. It reads the desired state of a cluster from YAML files and computes a plan of the changes needed to
-// reach it. Package admin reads the cluster's current state and applies the plan.
+// reach it. [kvorum/admin/reconcile] reads the cluster's current state and applies the plan.
 //
 //kvorum:pure
 package declared

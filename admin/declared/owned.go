@@ -35,6 +35,8 @@ func (r *reader) owns(n *yaml.Node) {
 }
 
 // MatchesAny reports whether name matches one of the patterns. A pattern that ends with * matches by prefix.
+//
+// Unstable: MatchesAny is exported only for kvorum's own packages.
 func MatchesAny(patterns []string, name string) bool {
 	return slices.ContainsFunc(patterns, func(p string) bool {
 		prefix, open := strings.CutSuffix(p, "*")

@@ -111,6 +111,8 @@ var units = map[string]float64{
 }
 
 // ParseBytes parses a positive size or byte rate, such as 52428800, 50MB or 50MiB/s.
+//
+// Unstable: ParseBytes is exported only for kvorum's own packages.
 func ParseBytes(text string) (int64, error) {
 	number := strings.TrimSuffix(strings.TrimSpace(text), "/s")
 	digits := strings.TrimRight(number, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")

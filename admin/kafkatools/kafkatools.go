@@ -1,5 +1,7 @@
-// Package kafkatools extends package admin with the operations that the compat commands need to behave like Apache Kafka's command-line tools. They
-// share admin's implementation, but omit its safety checks. Unlike admin, this package can change in any release.
+// Package kafkatools holds the operations that the compat commands need to behave like Apache Kafka's command-line tools. They share the implementation of
+// the other packages below admin, but omit their safety checks.
+//
+// Unstable: this package is exported only for kvorum's own packages.
 package kafkatools
 
 import (
@@ -11,12 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/groups"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/failure"
-	"kvorum/admin/internal/groups"
-	"kvorum/admin/internal/offsets"
-	"kvorum/admin/internal/reassign"
+	"kvorum/admin/internal/rawgroups"
+	"kvorum/admin/internal/rawoffsets"
+	"kvorum/admin/offsets"
+	"kvorum/admin/reassign"
 )
 
 // Cluster is an admin.Cluster with additional operations.
@@ -31,11 +35,11 @@ func NewCluster(client *kgo.Client, a admin.Access) *Cluster {
 }
 
 // ErrLookupDenied is the error of DeleteGroups for a group whose FindCoordinator request was not authorized.
-var ErrLookupDenied = groups.ErrLookupDenied
+var ErrLookupDenied = rawgroups.ErrLookupDenied
 
 // BrokerMessage returns the broker's unedited message for the *kerr.Error that errors.As finds in err. It returns "" if the response had no message
 // or the method does not retain it.
-func BrokerMessage(err error) string { return failure.BrokerMessage(err) }
+func BrokerMessage(err error) string { return brokererror.BrokerMessage(err) }
 
 // AlterConfigs sets and removes configs of any resource, such as a group or a client metrics subscription. A broker's name is its ID, or "" for the
 // cluster-wide defaults. If dryRun is set, AlterConfigs only validates the change.
@@ -46,7 +50,7 @@ func (c *Cluster) AlterConfigs(ctx context.Context, kind kmsg.ConfigResourceType
 // ListOffsets returns each partition's first offset at or after a timestamp, or -1 if there is no such record. The timestamp is in Unix milliseconds,
 // or is one of Kafka's special values, such as -2 for the start offset and -1 for the end offset.
 func (c *Cluster) ListOffsets(ctx context.Context, partitions kadm.TopicsSet, timestamp int64) (map[string]map[int32]int64, error) {
-	return offsets.List(ctx, c.conn, partitions, timestamp)
+	return rawoffsets.List(ctx, c.conn, partitions, timestamp)
 }
 
 // AtOffset returns the position of an absolute offset.
@@ -55,12 +59,12 @@ func AtOffset(offset int64) admin.OffsetAt { return offsets.AtOffset(offset) }
 // AtTime returns the position of the first record at or after t.
 func AtTime(t time.Time) admin.OffsetAt { return offsets.AtTime(t) }
 
-// ResolveOffsets converts positions to offsets by the same rules as PlanSeek, but takes a position for each partition and queries only those
+// ResolveOffsets converts positions to offsets by the same rules as groups.PlanReset, but takes a position for each partition and queries only those
 // partitions. pastEnd holds the partitions that resolved to the end offset because their timestamp is after the last record.
 func (c *Cluster) ResolveOffsets(ctx context.Context, positions map[string]map[int32]admin.OffsetAt) (
 	found map[string]map[int32]int64, pastEnd kadm.TopicsSet, err error,
 ) {
-	return offsets.ResolveEach(ctx, c.conn, positions)
+	return rawoffsets.ResolveEach(ctx, c.conn, positions)
 }
 
 // AwaitFailover calls send, which sends requests to group or transaction coordinators. If a coordinator is unavailable, it calls send again until the
@@ -89,12 +93,12 @@ func (c *Cluster) RequestAllCoordinators(ctx context.Context, req kmsg.Request) 
 
 // FetchOffsets returns the OffsetFetch results for all partitions in which a group has committed offsets.
 func (c *Cluster) FetchOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
-	return groups.FetchOffsets(ctx, c.conn, group)
+	return rawgroups.FetchOffsets(ctx, c.conn, group)
 }
 
 // Lag describes classic groups with their lag. An error that affects only some groups is set in their results.
 func (c *Cluster) Lag(ctx context.Context, names ...string) (kadm.DescribedGroupLags, error) {
-	return groups.Lags(ctx, c.conn, names)
+	return rawgroups.Lags(ctx, c.conn, names)
 }
 
 // CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group. Unlike Seek, it neither looks up the group's type nor
@@ -103,12 +107,12 @@ func (c *Cluster) CommitOffsets(ctx context.Context, group string, plan []admin.
 	return groups.CommitOffsets(ctx, c.conn, group, plan)
 }
 
-// ShareOffset is a share group's position in one partition. See [groups.ShareOffset].
-type ShareOffset = groups.ShareOffset
+// ShareOffset is a share group's position in one partition. See [rawgroups.ShareOffset].
+type ShareOffset = rawgroups.ShareOffset
 
 // ShareOffsets returns the offsets of the partitions that a share group has started to consume. A group that does not exist has none.
 func (c *Cluster) ShareOffsets(ctx context.Context, group string) ([]ShareOffset, error) {
-	return groups.ShareOffsets(ctx, c.conn, group)
+	return rawgroups.ShareOffsets(ctx, c.conn, group)
 }
 
 // AlterShareOffsets is like CommitOffsets for a share group. It creates the group if necessary.
@@ -116,9 +120,9 @@ func (c *Cluster) AlterShareOffsets(ctx context.Context, group string, plan []ad
 	return groups.AlterShareOffsets(ctx, c.conn, group, plan)
 }
 
-// DeleteShareOffsets deletes a share group's offsets for whole topics. If only some deletions fail, the error is Failures, keyed by topic.
+// DeleteShareOffsets deletes a share group's offsets for whole topics. If only some deletions fail, the error is [failure.Failures], keyed by topic.
 func (c *Cluster) DeleteShareOffsets(ctx context.Context, group string, topics ...string) error {
-	return groups.DeleteShareOffsets(ctx, c.conn, group, topics...)
+	return rawgroups.DeleteShareOffsets(ctx, c.conn, group, topics...)
 }
 
 // ReplaceThrottles throttles moves as Apache Kafka's kafka-reassign-partitions does. Unlike Throttle, it overwrites the topics' lists of throttled

@@ -12,7 +12,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"kvorum/admin/internal/quorum"
+	"kvorum/admin/connection"
+	"kvorum/admin/quorum"
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/kafka"
@@ -46,7 +47,7 @@ type Backup struct {
 
 // CreateBackup writes the committed metadata to dir, which must be empty or not exist, and makes dir accessible only to its owner. a.Brokers must be
 // controller addresses unless a.ThroughBrokers is set. backup.json is written last: if it exists, the backup is complete and durable.
-func CreateBackup(ctx context.Context, a Access, dir string, withoutSecrets bool) (*Backup, error) {
+func CreateBackup(ctx context.Context, a connection.Access, dir string, withoutSecrets bool) (*Backup, error) {
 	if entries, err := os.ReadDir(dir); len(entries) > 0 || err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("%s must be an empty directory or not exist", dir)
 	}
@@ -54,7 +55,7 @@ func CreateBackup(ctx context.Context, a Access, dir string, withoutSecrets bool
 	if err != nil {
 		return nil, err
 	}
-	state, err := CurrentState(ctx, a)
+	state, err := CurrentState(ctx, a.Internal())
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,8 @@ import (
 )
 
 // BalancerGoal returns the goal for which the balancer made a change, or "" if the balancer is not its author. a may be nil.
+//
+// Unstable: BalancerGoal is exported only for kvorum's own packages.
 func BalancerGoal(a *Author) string {
 	if a == nil || a.Principal != balancer.Principal {
 		return ""
@@ -24,6 +26,8 @@ func BalancerGoal(a *Author) string {
 // IsBookkeeping reports whether a record only tracks another change: the balancer's entry and throttles for a move, the owner that guardrails
 // record for a topic, or the progress of a mirror. Such records are frequent, and would hide the changes that an operator looks for. The controller's own
 // entries do not count if scope, the path being listed, selects their resource.
+//
+// Unstable: IsBookkeeping is exported only for kvorum's own packages.
 func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 	config, ok := r.message.Record.(*record.ConfigRecord)
 	switch {

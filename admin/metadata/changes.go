@@ -47,6 +47,8 @@ func (m *Log) Changes(path string, all bool, each func(Change) error) error {
 
 // LazyRecord is a metadata record that is encoded as JSON only on demand, because encoding takes several times longer than reading. It remains valid
 // after the scan.
+//
+// Unstable: LazyRecord is exported only for kvorum's own packages.
 type LazyRecord struct{ message record.Message }
 
 // Name returns the name of the record's schema, such as TopicRecord.
@@ -58,6 +60,8 @@ func (r LazyRecord) JSON() string {
 }
 
 // ScanChanges is like Log.Changes for all records, but leaves Change.Record empty.
+//
+// Unstable: ScanChanges is exported only for kvorum's own packages.
 func ScanChanges(m *Log, path string, each func(Change, LazyRecord) error) error {
 	h := &changeReader{topics: map[kafka.TopicID]string{}, acls: map[kafka.UUID]record.AccessControlEntryRecord{}}
 	from := kafka.Offset(0)

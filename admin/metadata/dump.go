@@ -120,6 +120,8 @@ func secretFields(r record.Record) []string {
 }
 
 // IsSecretConfig reports whether a config's value must be redacted. An unknown config counts as sensitive because it could be a password.
+//
+// Unstable: IsSecretConfig is exported only for kvorum's own packages.
 func IsSecretConfig(resource image.ResourceType, name string) bool {
 	return describe.IsSecretConfig(resource, name)
 }

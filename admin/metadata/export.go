@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/snapshot"

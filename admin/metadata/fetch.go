@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -19,13 +20,16 @@ import (
 	"kvorum/snapshot"
 )
 
-// Fetch downloads the cluster's metadata into dir, for Open to read. a.Brokers are controller addresses, or broker addresses if
-// a.ThroughBrokers is set. The principal needs CLUSTER_ACTION on the cluster.
-func Fetch(ctx context.Context, a Access, dir string) error {
-	return fetchMetadata(ctx, a, dir, false)
+// Fetch copies the committed metadata log from running kvorum or Apache Kafka controllers into an empty directory, which you can then pass to [Open]. The
+// copy holds the latest snapshot and all later records, including at least those committed before the call. Fetch reads as an observer without an ID,
+// which does not affect the quorum.
+//
+// a.Brokers are controller addresses, or broker addresses if a.ThroughBrokers is set. Your principal needs CLUSTER_ACTION on the cluster.
+func Fetch(ctx context.Context, a connection.Access, dir string) error {
+	return fetchMetadata(ctx, a.Internal(), dir, false)
 }
 
-func fetchMetadata(ctx context.Context, a Access, dir string, fullHistory bool) error {
+func fetchMetadata(ctx context.Context, a conn.Access, dir string, fullHistory bool) error {
 	a, err := a.Route(ctx, protocol.KeyReadMetadataLog)
 	if err != nil {
 		return err
@@ -43,7 +47,7 @@ func fetchMetadata(ctx context.Context, a Access, dir string, fullHistory bool) 
 
 // metadataFetch holds the state of a Fetch call.
 type metadataFetch struct {
-	access  Access
+	access  conn.Access
 	reader  *conn.LogReader
 	next    int // index of the address to try
 	dir     string
@@ -236,7 +240,9 @@ func (f *metadataFetch) piece(ctx context.Context, address string, id kafka.Epoc
 }
 
 // CurrentState returns the committed metadata of the running controllers.
-func CurrentState(ctx context.Context, controllers Access) (*State, error) {
+//
+// Unstable: CurrentState is exported only for kvorum's own packages.
+func CurrentState(ctx context.Context, controllers conn.Access) (*State, error) {
 	dir, err := os.MkdirTemp("", "kvorum-metadata-")
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/conntest"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -65,7 +66,7 @@ func TestFetchFromANewLeader(t *testing.T) {
 	}
 	t.Run("high watermark arrives", func(t *testing.T) {
 		dir := t.TempDir()
-		if err := Fetch(t.Context(), Access{Brokers: []string{newLeader(t, log, 2)}, Timeout: time.Minute}, dir); err != nil {
+		if err := Fetch(t.Context(), conn.Access{Brokers: []string{newLeader(t, log, 2)}, Timeout: time.Minute}, dir); err != nil {
 			t.Fatal(err)
 		}
 		copied, err := os.ReadFile(filepath.Join(dir, "00000000000000000000.log"))
@@ -77,7 +78,7 @@ func TestFetchFromANewLeader(t *testing.T) {
 		const want = "has no high watermark yet"
 		var err error
 		for _, within := range []time.Duration{300 * time.Millisecond, 10 * time.Second} { // retry with a longer timeout on a busy machine
-			err = Fetch(t.Context(), Access{Brokers: []string{newLeader(t, log, 1<<30)}, Timeout: within}, t.TempDir())
+			err = Fetch(t.Context(), conn.Access{Brokers: []string{newLeader(t, log, 1<<30)}, Timeout: within}, t.TempDir())
 			if err == nil || strings.Contains(err.Error(), want) {
 				break
 			}

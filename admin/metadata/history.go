@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/offsets"
 	"kvorum/internal/kafka"
 	"kvorum/internal/unixtime"
 	"kvorum/internal/vfs"
@@ -17,7 +17,8 @@ import (
 	"kvorum/snapshot"
 )
 
-// When resolves text to offsets in the metadata log. text is an offset, "now", or @ followed by a time in a format that ParseOffsetAt accepts. A time
+// When resolves text to offsets in the metadata log. text is an offset, "now", or @ followed by a time in a format that offsets.ParsePosition accepts.
+// A time
 // resolves to the last offset written at or before it. Because controller clocks may differ, the log can pass a time more than once; When then
 // returns every match, oldest first.
 func (m *Log) When(text string, now time.Time) ([]kafka.Offset, error) {

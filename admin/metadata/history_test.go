@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/conntest"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
@@ -240,7 +241,7 @@ func TestFetchHistory(t *testing.T) {
 	if err := os.Mkdir(to, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := FetchHistory(t.Context(), (Access{Brokers: []string{conntest.Serve(t, h)}, Timeout: time.Minute}), to); err != nil {
+	if err := FetchHistory(t.Context(), (conn.Access{Brokers: []string{conntest.Serve(t, h)}, Timeout: time.Minute}), to); err != nil {
 		t.Fatal(err)
 	}
 	got := openMetadata(t, to)
@@ -264,7 +265,7 @@ func TestFetchHistoryReadsEpochsBeforeTheOldestSnapshot(t *testing.T) {
 		base := kafka.Offset(requested.FetchOffset / 2 * 2)
 		part.RecordBatches = batch.AppendData(nil, base, kafka.LeaderEpoch(1+base/4), 1000, [][]byte{noOp, noOp})
 	})
-	access := Access{Brokers: []string{address}, Timeout: time.Minute}
+	access := conn.Access{Brokers: []string{address}, Timeout: time.Minute}
 	if err := History(t.Context(), access, func(m *Log) error { return m.reaches(5) }); err != nil {
 		t.Error(err)
 	}

@@ -41,6 +41,8 @@ func (m *Log) StateAt(at kafka.Offset) (*State, error) {
 }
 
 // StatesAt returns the results of Log.StateAt for two offsets. It replays the log once, from the checkpoint of the earlier offset.
+//
+// Unstable: StatesAt is exported only for kvorum's own packages.
 func StatesAt(m *Log, a, b kafka.Offset) (atA, atB *State, err error) {
 	if a > b {
 		atB, atA, err = StatesAt(m, b, a)

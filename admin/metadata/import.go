@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"

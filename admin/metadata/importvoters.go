@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/admin/internal/localdir"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
@@ -282,4 +282,6 @@ func fileBatches(path string, base kafka.Offset) iter.Seq2[batch.View, error] {
 }
 
 // IsControllerStore reports whether m is a kvorum controller's directory, as opposed to a single file or an Apache Kafka directory.
+//
+// Unstable: IsControllerStore is exported only for kvorum's own packages.
 func IsControllerStore(m *Log) bool { return m.store != nil }

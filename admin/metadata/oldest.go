@@ -6,18 +6,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/connection"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
 // FetchHistory is like Fetch, but copies everything that the controllers still have: their oldest snapshot and all later records.
-func FetchHistory(ctx context.Context, a Access, dir string) error {
-	return fetchMetadata(ctx, a, dir, true)
+func FetchHistory(ctx context.Context, a connection.Access, dir string) error {
+	return fetchMetadata(ctx, a.Internal(), dir, true)
 }
 
 // History fetches the full metadata log of the running controllers and passes it to do. The copy is deleted when do returns.
-func History(ctx context.Context, a Access, do func(*Log) error) error {
+func History(ctx context.Context, a connection.Access, do func(*Log) error) error {
 	return withTempDir(func(dir string) error {
 		if err := FetchHistory(ctx, a, dir); err != nil {
 			return err

@@ -5,7 +5,8 @@ import (
 	"crypto/rand"
 	"slices"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
+	"kvorum/admin/connection"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -106,7 +107,8 @@ type RecoveryPlan struct {
 func (p *RecoveryPlan) Refusal() error { return p.refusal }
 
 // Plan reads the copies, and asks the brokers in the latest copy for their metadata offsets. Nothing is written.
-func (r *Recovery) Plan(ctx context.Context, a Access) (*RecoveryPlan, error) {
+func (r *Recovery) Plan(ctx context.Context, access connection.Access) (*RecoveryPlan, error) {
+	a := access.Internal()
 	plan := &RecoveryPlan{ClusterID: r.ClusterID, Doubtful: []string{}, Offline: []string{}}
 	state, err := plan.gather(ctx, a, r)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
@@ -28,15 +29,15 @@ func TestRecovery(t *testing.T) {
 			record.Message{Record: &record.ProducerIDsRecord{BrokerID: 5, BrokerEpoch: 1, NextProducerID: 7000}})
 	})
 	r := &Recovery{Copies: []string{latest, old}, To: filepath.Join(t.TempDir(), "new")}
-	plan, err := r.Run(t.Context(), Access{})
+	plan, err := r.Run(t.Context(), conn.Access{})
 	if err != nil || plan.TakenFrom != latest || plan.ClusterID != oldCluster || len(plan.Written) != 3 || plan.Topics != 2 {
 		t.Fatalf("%+v, %v", plan, err)
 	}
-	rerun, err := r.Run(t.Context(), Access{}) // as after a crash
+	rerun, err := r.Run(t.Context(), conn.Access{}) // as after a crash
 	if err != nil || rerun.NewOffset != plan.NewOffset || rerun.NewEpoch != plan.NewEpoch || !slices.Equal(rerun.Controllers, plan.Controllers) {
 		t.Errorf("second run: %+v, %v", rerun, err)
 	}
-	if _, err := (&Recovery{Copies: r.Copies, To: latest}).Run(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "must be empty") {
+	if _, err := (&Recovery{Copies: r.Copies, To: latest}).Run(t.Context(), conn.Access{}); err == nil || !strings.Contains(err.Error(), "must be empty") {
 		t.Errorf("non-empty output directory: got %v", err)
 	}
 	i := importer(t, 3, plan.Written...)
@@ -69,7 +70,7 @@ func TestRecoveryResumesAfterAPartialManifest(t *testing.T) {
 	if err := CheckRecoveryDir(r.To); err != nil {
 		t.Errorf("the check of a dry run failed: %v", err)
 	}
-	plan, err := r.Run(t.Context(), Access{})
+	plan, err := r.Run(t.Context(), conn.Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +121,7 @@ func TestRecoveryFromOlderCopy(t *testing.T) {
 	older := oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a")) })
 	latest := oldController(t, 2, 1, func(l *oldLog) { l.begin().records(1, topic("a")).records(2, topic("b")) })
 	for _, copies := range [][]string{{older, latest}, {latest, older}} {
-		plan, err := (&Recovery{Copies: copies, Take: older}).Plan(t.Context(), Access{})
+		plan, err := (&Recovery{Copies: copies, Take: older}).Plan(t.Context(), conn.Access{})
 		if err != nil || plan.TakenFrom != older || plan.Topics != 1 || len(plan.Lost) == 0 {
 			t.Fatalf("%+v, %v", plan, err)
 		}
@@ -130,7 +131,7 @@ func TestRecoveryFromOlderCopy(t *testing.T) {
 			}
 		}
 	}
-	if _, err := (&Recovery{Copies: []string{latest}, Take: older}).Plan(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "not among") {
+	if _, err := (&Recovery{Copies: []string{latest}, Take: older}).Plan(t.Context(), conn.Access{}); err == nil || !strings.Contains(err.Error(), "not among") {
 		t.Error(err)
 	}
 }
@@ -155,7 +156,7 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 	}
 
 	other := &Recovery{Copies: []string{filepath.Join(oldController(t, 1, 1, func(l *oldLog) { l.begin().records(1, topic("a")) }))}, To: t.TempDir()}
-	unrelated, err := other.Run(t.Context(), Access{})
+	unrelated, err := other.Run(t.Context(), conn.Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +167,7 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 	}
 
 	r := &Recovery{Copies: []string{dir}, To: filepath.Join(t.TempDir(), "new")}
-	plan, err := r.Run(t.Context(), Access{})
+	plan, err := r.Run(t.Context(), conn.Access{})
 	if err != nil || plan.Controllers[2].DirectoryID != directoryID(3) || plan.Controllers[1].DirectoryID == directoryID(2) {
 		t.Fatalf("%+v, %v", plan, err)
 	}

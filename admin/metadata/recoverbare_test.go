@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -39,7 +40,7 @@ func TestRecoveryReadsTheCheckpointNextToAnEmptiedMetadataLog(t *testing.T) {
 	if err := writeRecords(dir, latest.end(), header, state.Image, 0, func(r record.Record) record.Record { return r }); err != nil {
 		t.Fatal(err)
 	}
-	plan, err := (&Recovery{Copies: []string{older, dir}}).Plan(t.Context(), Access{})
+	plan, err := (&Recovery{Copies: []string{older, dir}}).Plan(t.Context(), conn.Access{})
 	if err != nil || plan.TakenFrom != dir || plan.Topics != 2 || !slices.Equal(plan.WithoutMetadata, []string{dir}) {
 		t.Errorf("the plan does not use the saved checkpoint: %+v, %v", plan, err)
 	}
@@ -68,7 +69,7 @@ func TestRecoveryDoesNotCountEmptyDisksAsSurvivors(t *testing.T) {
 		{name: "empty disk, declared lost", dir: bareLogDir(t, 5, replaced), lost: lost},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			plan, err := (&Recovery{Copies: []string{backup, c.dir, unused}, Lost: c.lost}).Plan(t.Context(), Access{})
+			plan, err := (&Recovery{Copies: []string{backup, c.dir, unused}, Lost: c.lost}).Plan(t.Context(), conn.Access{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -95,7 +96,7 @@ func TestRecoveryTreatsUnseenPartitionsAsUnverified(t *testing.T) {
 	}
 	check := func(name string, lost, unverified []kafka.BrokerID, doubtful []string, copies ...string) {
 		t.Helper()
-		plan, err := (&Recovery{Copies: append(copies, node.MetadataLogDir), Lost: lost}).Plan(t.Context(), Access{})
+		plan, err := (&Recovery{Copies: append(copies, node.MetadataLogDir), Lost: lost}).Plan(t.Context(), conn.Access{})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -34,7 +34,7 @@ type RecoveryBroker struct {
 }
 
 // checkBrokers collects the brokers' metadata offsets and logs, and evaluates the selected copy against them.
-func (p *RecoveryPlan) checkBrokers(ctx context.Context, a Access, r *Recovery) error {
+func (p *RecoveryPlan) checkBrokers(ctx context.Context, a conn.Access, r *Recovery) error {
 	// The queries end with the slowest broker, so a time after them would understate the period whose changes may be lost.
 	queried := time.Now()
 	p.image, p.Brokers, p.Unverified = p.selected, queryBrokerOffsets(ctx, a, p.knownBrokers(), r.Lost), nil
@@ -97,7 +97,7 @@ func (b *RecoveryBroker) Stopped() bool { return b.stopped }
 const lostBrokerTimeout = time.Second
 
 // queryBrokerOffsets queries the metadata offset of each broker.
-func queryBrokerOffsets(ctx context.Context, a Access, brokers []*image.Broker, lost []kafka.BrokerID) []RecoveryBroker {
+func queryBrokerOffsets(ctx context.Context, a conn.Access, brokers []*image.Broker, lost []kafka.BrokerID) []RecoveryBroker {
 	result := make([]RecoveryBroker, len(brokers))
 	var group errgroup.Group
 	group.SetLimit(conn.NodeConcurrency)
@@ -117,7 +117,7 @@ func queryBrokerOffsets(ctx context.Context, a Access, brokers []*image.Broker, 
 
 // queryBrokerOffset reads a broker's metadata offset from its ApiVersions response (docs/internals/design/0003-applied-offset.md), using the first listener
 // that responds.
-func queryBrokerOffset(ctx context.Context, a Access, b *image.Broker) RecoveryBroker {
+func queryBrokerOffset(ctx context.Context, a conn.Access, b *image.Broker) RecoveryBroker {
 	result := RecoveryBroker{ID: b.ID, Offset: kafka.NoOffset, Fenced: b.Fenced}
 	addresses := make([]string, len(b.Endpoints))
 	for i, e := range b.Endpoints {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
@@ -38,7 +39,7 @@ func (c *RecoveryCopy) end() kafka.EpochOffset {
 }
 
 // gather reads the specified copies and, with FromBrokers, the copy of the most up-to-date broker.
-func (p *RecoveryPlan) gather(ctx context.Context, a Access, r *Recovery) (taken *State, err error) {
+func (p *RecoveryPlan) gather(ctx context.Context, a conn.Access, r *Recovery) (taken *State, err error) {
 	if !r.FromBrokers {
 		return p.read(r.Copies, r.Take)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
 	dirfiles "kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -16,7 +17,7 @@ import (
 // runRecovery returns the plan of a recovery, and the image with which the new quorum starts.
 func runRecovery(t *testing.T, r *Recovery) (*RecoveryPlan, *image.Image) {
 	t.Helper()
-	plan, err := r.Run(t.Context(), Access{})
+	plan, err := r.Run(t.Context(), conn.Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +58,7 @@ func TestRepeatedRecoveryFromOneBackupReusesNothing(t *testing.T) {
 		setEpoch(im.Partition(a, 0).LeaderEpoch + 2)
 	}
 	setEpoch(math.MaxInt32)
-	if _, err := r.Plan(t.Context(), Access{}); err == nil || !strings.Contains(err.Error(), "a-0 on broker 5") {
+	if _, err := r.Plan(t.Context(), conn.Access{}); err == nil || !strings.Contains(err.Error(), "a-0 on broker 5") {
 		t.Errorf("a corrupt leader epoch: got %v", err)
 	}
 }

@@ -37,7 +37,7 @@ type logKey struct {
 const maxLogsPerRequest = 10_000
 
 // queryLogEnds fetches the log ends of the partitions in logEndRequests. A log whose leader is gone receives no writes, so its end is stable.
-func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan, images ...*image.Image) logEnds {
+func queryLogEnds(ctx context.Context, a conn.Access, p *RecoveryPlan, images ...*image.Image) logEnds {
 	requests := p.logEndRequests(slices.Compact(images))
 	ends, lock := logEnds{}, sync.Mutex{}
 	var group errgroup.Group
@@ -64,7 +64,7 @@ func queryLogEnds(ctx context.Context, a Access, p *RecoveryPlan, images ...*ima
 }
 
 // queryRetainedLogs fetches the logs of deleted topics from the running brokers that are ahead of the copy.
-func queryRetainedLogs(ctx context.Context, a Access, p *RecoveryPlan) map[kafka.BrokerID][]logdirs.RetainedLog {
+func queryRetainedLogs(ctx context.Context, a conn.Access, p *RecoveryPlan) map[kafka.BrokerID][]logdirs.RetainedLog {
 	retained, lock := map[kafka.BrokerID][]logdirs.RetainedLog{}, sync.Mutex{}
 	query, _ := json.Marshal(protocol.DeletedTopicsQuery{Do: protocol.ListDeleted}) // cannot fail
 	var group errgroup.Group

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvorum/admin/internal/conn"
 	dirfiles "kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
@@ -76,7 +77,7 @@ func TestRecoveryAssignsPartitionsToTheBrokersThatHaveTheirLogs(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			for _, accept := range []bool{false, true} {
-				plan, err := (&Recovery{Copies: append(c.dirs, backup), AcceptLoss: accept}).Plan(t.Context(), Access{})
+				plan, err := (&Recovery{Copies: append(c.dirs, backup), AcceptLoss: accept}).Plan(t.Context(), conn.Access{})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -119,7 +120,7 @@ func TestBrokersOverruleTheLatestCopy(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := &Recovery{Copies: []string{selected, latest}, Take: selected}
-			p, err := r.Plan(t.Context(), Access{})
+			p, err := r.Plan(t.Context(), conn.Access{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -146,7 +147,7 @@ func TestBrokersOverruleTheLatestCopy(t *testing.T) {
 
 func TestReplicaWithAnOfflineLogCountsAsALoss(t *testing.T) {
 	selected, key := copyWith(t, 1, 5), logKey{onBroker().TopicID, 0}
-	p, err := (&Recovery{Copies: []string{selected}}).Plan(t.Context(), Access{})
+	p, err := (&Recovery{Copies: []string{selected}}).Plan(t.Context(), conn.Access{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -163,7 +164,7 @@ func TestRelocatedPartitionsAreInDoubtIfABrokerIsLost(t *testing.T) {
 		lost []kafka.BrokerID
 		want []string
 	}{{nil, nil}, {[]kafka.BrokerID{7}, []string{"a-0", "a-1"}}} {
-		plan, err := (&Recovery{Copies: copies, Lost: c.lost}).Plan(t.Context(), Access{})
+		plan, err := (&Recovery{Copies: copies, Lost: c.lost}).Plan(t.Context(), conn.Access{})
 		if err != nil || !slices.Equal(plan.Doubtful, c.want) {
 			t.Errorf("with the lost brokers %v, want %v in doubt: %+v, %v", c.lost, c.want, plan, err)
 		}

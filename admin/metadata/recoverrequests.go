@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/bounded/jsondoc"
@@ -41,7 +42,7 @@ type RecoveryState struct {
 }
 
 // sendRecovery sends a RecoverQuorum request to a kvorum broker.
-func sendRecovery(ctx context.Context, a Access, address string, q quorumrecovery.Request) (response quorumrecovery.Response, data []byte, err error) {
+func sendRecovery(ctx context.Context, a conn.Access, address string, q quorumrecovery.Request) (response quorumrecovery.Response, data []byte, err error) {
 	text, err := json.Marshal(q)
 	if err != nil {
 		return response, nil, err
@@ -75,15 +76,15 @@ func errRecoveryDenied(brokers []kafka.BrokerID) error {
 }
 
 // RecoveryStates returns the recovery state of every broker.
-func RecoveryStates(ctx context.Context, a Access) ([]RecoveryState, error) {
-	_, states, err := queryBrokers(ctx, a, quorumrecovery.Request{Do: quorumrecovery.Look})
+func RecoveryStates(ctx context.Context, a connection.Access) ([]RecoveryState, error) {
+	_, states, err := queryBrokers(ctx, a.Internal(), quorumrecovery.Request{Do: quorumrecovery.Look})
 	return states, err
 }
 
 // GiveUpRecovery releases the brokers' promises to a recovery. The brokers then follow the previous controllers again, and never follow the
 // controllers that this recovery created.
-func GiveUpRecovery(ctx context.Context, a Access, id kafka.UUID) ([]RecoveryState, error) {
-	_, states, err := queryBrokers(ctx, a, quorumrecovery.Request{Do: quorumrecovery.Release, Recovery: id})
+func GiveUpRecovery(ctx context.Context, a connection.Access, id kafka.UUID) ([]RecoveryState, error) {
+	_, states, err := queryBrokers(ctx, a.Internal(), quorumrecovery.Request{Do: quorumrecovery.Release, Recovery: id})
 	var denied []kafka.BrokerID
 	for _, s := range states {
 		if s.denied {
@@ -97,7 +98,7 @@ func GiveUpRecovery(ctx context.Context, a Access, id kafka.UUID) ([]RecoverySta
 }
 
 // queryBrokers sends q to every broker and returns the cluster ID and the results.
-func queryBrokers(ctx context.Context, a Access, q quorumrecovery.Request) (cluster string, states []RecoveryState, err error) {
+func queryBrokers(ctx context.Context, a conn.Access, q quorumrecovery.Request) (cluster string, states []RecoveryState, err error) {
 	c, err := conn.Connect(ctx, a)
 	if err != nil {
 		return "", nil, err
@@ -122,7 +123,7 @@ func queryBrokers(ctx context.Context, a Access, q quorumrecovery.Request) (clus
 	return described.ClusterID, states, group.Wait()
 }
 
-func (s *RecoveryState) query(ctx context.Context, a Access, q quorumrecovery.Request) {
+func (s *RecoveryState) query(ctx context.Context, a conn.Access, q quorumrecovery.Request) {
 	response, _, err := sendRecovery(ctx, a, s.Address, q)
 	if err != nil {
 		s.Error, s.EndOffset, s.denied = err.Error(), kafka.NoOffset, recoveryDenied(err)
@@ -140,7 +141,7 @@ const (
 )
 
 // fetchCopy downloads the metadata of the most up-to-date broker into dir.
-func fetchCopy(ctx context.Context, a Access, dir string) (cluster, path string, from *RecoveryState, err error) {
+func fetchCopy(ctx context.Context, a conn.Access, dir string) (cluster, path string, from *RecoveryState, err error) {
 	cluster, states, err := queryBrokers(ctx, a, quorumrecovery.Request{Do: quorumrecovery.Look})
 	if err != nil {
 		return "", "", nil, err
@@ -169,7 +170,7 @@ func fetchCopy(ctx context.Context, a Access, dir string) (cluster, path string,
 }
 
 // readSnapshot copies the latest snapshot of a broker to a file.
-func readSnapshot(ctx context.Context, a Access, from *RecoveryState, path string) error {
+func readSnapshot(ctx context.Context, a conn.Access, from *RecoveryState, path string) error {
 	q := quorumrecovery.Request{Do: quorumrecovery.Read, Snapshot: from.answer.Snapshot}
 	for q.Position < min(from.answer.Size, maxSnapshotBytes) {
 		_, data, err := sendRecovery(ctx, a, from.Address, q)

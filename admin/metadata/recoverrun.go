@@ -11,7 +11,9 @@ import (
 	"slices"
 	"time"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
+	"kvorum/admin/connection"
+	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
@@ -48,6 +50,8 @@ func BegunRecovery(dir string) (kafka.UUID, error) {
 }
 
 // CheckRecoveryDir returns an error if a recovery would reject dir as its output directory.
+//
+// Unstable: CheckRecoveryDir is exported only for kvorum's own packages.
 func CheckRecoveryDir(dir string) error {
 	_, err := readManifest(dir)
 	return err
@@ -97,7 +101,8 @@ func (b *recoveryManifest) write(dir string) error {
 
 // Run plans the recovery, obtains each broker's promise to follow only the new quorum, and writes a directory for each controller. After a failure,
 // run it again with the same output directory. Brokers that have promised stop fetching metadata, so the same copy is selected.
-func (r *Recovery) Run(ctx context.Context, a Access) (*RecoveryPlan, error) {
+func (r *Recovery) Run(ctx context.Context, access connection.Access) (*RecoveryPlan, error) {
+	a := access.Internal()
 	b, err := readManifest(r.To)
 	if err != nil {
 		return nil, err
@@ -158,7 +163,7 @@ func (p *RecoveryPlan) finished(b *recoveryManifest) bool {
 }
 
 // decide is like Plan, but returns the plan's refusal as an error.
-func (r *Recovery) decide(ctx context.Context, a Access) (*RecoveryPlan, error) {
+func (r *Recovery) decide(ctx context.Context, a conn.Access) (*RecoveryPlan, error) {
 	plan, err := r.Plan(ctx, a)
 	if err == nil {
 		err = plan.refusal
@@ -178,7 +183,7 @@ func (p *RecoveryPlan) silenceLeft() (left time.Duration) {
 
 // takePromises obtains a promise from every kvorum broker that responded. Requiring all of them ensures that at most one of two concurrent recoveries
 // succeeds.
-func takePromises(ctx context.Context, a Access, brokers []RecoveryBroker, b *recoveryManifest) error {
+func takePromises(ctx context.Context, a conn.Access, brokers []RecoveryBroker, b *recoveryManifest) error {
 	var rejected []error
 	for _, broker := range brokers {
 		if broker.answer == nil {

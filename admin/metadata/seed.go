@@ -16,6 +16,8 @@ import (
 
 // Seed gives an initial controller of a new cluster a metadata log that starts with a snapshot of im. metadataLogDir must be formatted, and must not have
 // a metadata log yet. Every one of the voters must be seeded with the same image.
+//
+// Unstable: Seed is exported only for kvorum's own packages.
 func Seed(metadataLogDir string, im *image.Image, voters []nodedir.Voter) error {
 	target := filepath.Join(metadataLogDir, nodedir.MetadataDir)
 	scratch, building := target+".seed", target+".import"

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"unicode"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )

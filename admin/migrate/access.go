@@ -2,5 +2,7 @@ package migrate
 
 import "kvorum/admin/internal/conn"
 
-// Access holds the settings for connecting to a cluster. It has the same fields as [kvorum/admin.Access].
+// Access has the fields of [kvorum/admin.Access], which you should use instead.
+//
+// Unstable: Access can change in any release.
 type Access = conn.Access

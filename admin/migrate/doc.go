@@ -1,5 +1,3 @@
-// Package migrate plans, follows and verifies a migration to kvorum controllers, from ZooKeeper (Migration) or from Apache Kafka controllers (KRaft). It
-// collects facts from the running cluster, and package migration evaluates them.
-//
-// Package admin exports the same operations under names that are stable across releases.
+// Package migrate plans, follows and verifies a migration to kvorum controllers. Use [Migration] if the cluster runs on ZooKeeper, and [KRaft] if it runs
+// on Apache Kafka controllers. Both collect facts from the running cluster, which [kvorum/migration] evaluates.
 package migrate

@@ -6,9 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/quorum"
 	"kvorum/admin/metadata"
+	"kvorum/admin/quorum"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/kraft"
@@ -28,20 +29,20 @@ type KRaft struct {
 	// Timeout limits each request.
 	Timeout time.Duration
 	// ThroughBrokers, if not nil, reaches the quorum and its metadata log in place of Controllers.
-	ThroughBrokers *Access
+	ThroughBrokers connection.Access
 }
 
 // quorum returns the access to the quorum's state and its metadata log.
-func (k *KRaft) quorum() Access {
+func (k *KRaft) quorum() conn.Access {
 	if k.ThroughBrokers != nil {
-		return *k.ThroughBrokers
+		return k.ThroughBrokers.Internal()
 	}
 	return k.controllers()
 }
 
 // controllers returns direct access to the running controllers.
-func (k *KRaft) controllers() Access {
-	return Access{Brokers: strings.Split(k.Controllers, ","), Timeout: k.Timeout, Security: cmp.Or(k.ControllerSecurity, k.Security)}
+func (k *KRaft) controllers() conn.Access {
+	return conn.Access{Brokers: strings.Split(k.Controllers, ","), Timeout: k.Timeout, Security: cmp.Or(k.ControllerSecurity, k.Security)}
 }
 
 // Plan reports what a migration to kvorum controllers will do and what blocks it. It reads the metadata from the running controllers and queries the
@@ -66,7 +67,7 @@ func (k *KRaft) Plan(ctx context.Context) (*kraft.Plan, error) {
 	for t := range state.Image.Topics() {
 		topics = append(topics, t.Name)
 	}
-	f.ClusterFacts = queryCluster(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids, topics)
+	f.ClusterFacts = queryCluster(ctx, conn.Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, ids, topics)
 	return kraft.NewPlan(f), ctx.Err()
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // brokers returns the access to the brokers in Bootstrap.
-func (m *Migration) brokers() Access {
-	return Access{Brokers: strings.Split(m.Bootstrap, ","), Timeout: m.Timeout, Security: m.Security}
+func (m *Migration) brokers() conn.Access {
+	return conn.Access{Brokers: strings.Split(m.Bootstrap, ","), Timeout: m.Timeout, Security: m.Security}
 }
 
 // LocateZooKeeper returns the zookeeper.connect of the brokers in Bootstrap or, if they are in KRaft mode, of the controllers.

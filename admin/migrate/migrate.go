@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/metadata"
 	"kvorum/config"
@@ -48,7 +49,7 @@ type Migration struct {
 	// controllers.
 	Security, ControllerSecurity *login.Settings
 	// ControllerAccess, if not nil, replaces Controllers and ControllerSecurity. It may have ThroughBrokers.
-	ControllerAccess *Access
+	ControllerAccess connection.Access
 	// ControllersSkipped, if not nil, makes the controllers optional for Plan: if they cannot be queried, Plan calls it
 	// with the reason instead of reporting a blocker.
 	ControllersSkipped func(error)
@@ -90,11 +91,11 @@ func (m *Migration) Plan(ctx context.Context) (*migration.Plan, error) {
 }
 
 // controllers returns the access to the target controllers.
-func (m *Migration) controllers() Access {
+func (m *Migration) controllers() conn.Access {
 	if m.ControllerAccess != nil {
-		return *m.ControllerAccess
+		return m.ControllerAccess.Internal()
 	}
-	return Access{Brokers: strings.Split(m.Controllers, ","), Timeout: m.Timeout, Security: cmp.Or(m.ControllerSecurity, m.Security)}
+	return conn.Access{Brokers: strings.Split(m.Controllers, ","), Timeout: m.Timeout, Security: cmp.Or(m.ControllerSecurity, m.Security)}
 }
 
 func (m *Migration) openZooKeeper(ctx context.Context) (*zk.Client, error) {
@@ -177,7 +178,7 @@ func (m *Migration) queryBrokers(ctx context.Context, f *migration.Facts) {
 }
 
 // brokersIn returns the access to the brokers in Bootstrap, or else to the brokers that are registered in ZooKeeper.
-func (m *Migration) brokersIn(s *znode.Snapshot) Access {
+func (m *Migration) brokersIn(s *znode.Snapshot) conn.Access {
 	a := m.brokers()
 	if m.Bootstrap == "" {
 		a.Brokers = listenerAddresses(s, conn.SecurityProtocolOf(m.Security))
@@ -187,7 +188,7 @@ func (m *Migration) brokersIn(s *znode.Snapshot) Access {
 
 // queryCluster queries the brokers for facts that are not in the metadata. A failed request is recorded in place of its result. access.Timeout limits
 // each request, and three times that limits each group of requests. The topics are requested by name, because a broker omits unauthorized topics from a list.
-func queryCluster(ctx context.Context, access Access, ids []kafka.BrokerID, topics []string) migration.ClusterFacts {
+func queryCluster(ctx context.Context, access conn.Access, ids []kafka.BrokerID, topics []string) migration.ClusterFacts {
 	fail := func(err error) (a migration.ClusterFacts) {
 		for _, id := range ids {
 			a.Brokers = append(a.Brokers, migration.BrokerFacts{ID: id, Err: err})

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/migration"
 	"kvorum/migration/topicid"
@@ -18,7 +19,7 @@ import (
 )
 
 // queryReplicas compares the topics in ZooKeeper with the replicas of the running brokers.
-func (m *Migration) queryReplicas(ctx context.Context, access Access, s *znode.Snapshot) (f migration.ReplicaFacts) {
+func (m *Migration) queryReplicas(ctx context.Context, access conn.Access, s *znode.Snapshot) (f migration.ReplicaFacts) {
 	client, err := kgo.NewClient(access.Options(kgo.RequestTimeoutOverhead(access.Timeout))...)
 	if err != nil {
 		return migration.ReplicaFacts{Err: err}

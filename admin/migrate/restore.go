@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"

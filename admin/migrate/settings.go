@@ -12,11 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/failure"
-	"kvorum/admin/internal/quorum"
+	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/metadata"
+	"kvorum/admin/quorum"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -39,7 +39,7 @@ func (k *KRaft) VerifySettings(ctx context.Context, plan *kraft.Plan) ([]migrati
 		if err != nil {
 			return nil, err
 		}
-		proof = tokenProof(ctx, Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, source)
+		proof = tokenProof(ctx, conn.Access{Brokers: k.brokers(state.Image), Timeout: k.Timeout, Security: k.Security}, source)
 	}
 	clusterID, controllers, err := controllerSettings(ctx, k.quorum(), proof)
 	if err != nil {
@@ -78,7 +78,7 @@ func (m *Migration) verifySettings(ctx context.Context, im *image.Image) []migra
 	return m.compareSettings(ctx, access, registered)
 }
 
-func (m *Migration) compareSettings(ctx context.Context, access Access, registered []kafka.BrokerID) []migration.Finding {
+func (m *Migration) compareSettings(ctx context.Context, access conn.Access, registered []kafka.BrokerID) []migration.Finding {
 	brokersCluster, facts, err := brokerConfigs(ctx, access, registered)
 	if err != nil {
 		return settingsNotCompared(migration.Blocker, err)
@@ -100,7 +100,7 @@ func settingsNotCompared(severity migration.Severity, reason error) []migration.
 }
 
 // brokerConfigs queries the running brokers. Every other registered broker has an error.
-func brokerConfigs(ctx context.Context, access Access, registered []kafka.BrokerID) (clusterID string, facts migration.ClusterFacts, err error) {
+func brokerConfigs(ctx context.Context, access conn.Access, registered []kafka.BrokerID) (clusterID string, facts migration.ClusterFacts, err error) {
 	if len(access.Brokers) == 0 {
 		return "", facts, fmt.Errorf("no broker has a listener with security protocol %s", conn.SecurityProtocolOf(access.Security))
 	}
@@ -133,7 +133,7 @@ func brokerConfigs(ctx context.Context, access Access, registered []kafka.Broker
 }
 
 // tokenProof returns the proof for any delegation token that the brokers describe. Without one it returns nil, and the secret is reported as not compared.
-func tokenProof(ctx context.Context, brokers Access, source settings.Source) tokenproof.Proof {
+func tokenProof(ctx context.Context, brokers conn.Access, source settings.Source) tokenproof.Proof {
 	if !source.UsesTokens() {
 		return nil
 	}
@@ -152,7 +152,7 @@ func tokenProof(ctx context.Context, brokers Access, source settings.Source) tok
 }
 
 // controllerSettings queries every voter, because each of them can become the active controller.
-func controllerSettings(ctx context.Context, a Access, proof tokenproof.Proof) (clusterID string, nodes []settings.Node, err error) {
+func controllerSettings(ctx context.Context, a conn.Access, proof tokenproof.Proof) (clusterID string, nodes []settings.Node, err error) {
 	if a, err = a.Route(ctx, protocol.KeyDescribeMigration); err != nil {
 		return "", nil, err
 	}
@@ -167,7 +167,7 @@ func controllerSettings(ctx context.Context, a Access, proof tokenproof.Proof) (
 }
 
 // voterConfigs fetches the configs of each controller. proof may be nil.
-func voterConfigs(ctx context.Context, a Access, voters []quorum.Replica, proof tokenproof.Proof) []kraft.Controller {
+func voterConfigs(ctx context.Context, a conn.Access, voters []quorum.Replica, proof tokenproof.Proof) []kraft.Controller {
 	out := make([]kraft.Controller, len(voters))
 	var wg sync.WaitGroup
 	for i, v := range voters {
@@ -192,7 +192,7 @@ func voterConfigs(ctx context.Context, a Access, voters []quorum.Replica, proof 
 
 // combinedNodeEntries queries a combined node on its broker listener, because an operator often has no access to the controller listener. Both roles read
 // the same config file. It returns nil if the controller has to be queried directly.
-func combinedNodeEntries(ctx context.Context, a Access, id kafka.NodeID) []config.Entry {
+func combinedNodeEntries(ctx context.Context, a conn.Access, id kafka.NodeID) []config.Entry {
 	if !a.ThroughBrokers {
 		return nil
 	}
@@ -215,10 +215,10 @@ func combinedNodeEntries(ctx context.Context, a Access, id kafka.NodeID) []confi
 
 // voterEntries queries one controller directly, because brokers do not forward DescribeConfigs. If the advertised address fails, it tries the addresses
 // that the operator specified. A node rejects a request for the configs of another node.
-func voterEntries(ctx context.Context, a Access, v *quorum.Replica, proof tokenproof.Proof) ([]config.Entry, tokenproof.Result, error) {
+func voterEntries(ctx context.Context, a conn.Access, v *quorum.Replica, proof tokenproof.Proof) ([]config.Entry, tokenproof.Result, error) {
 	direct := a
 	if a.ThroughBrokers {
-		direct = Access{Brokers: a.Controllers, Timeout: a.Timeout, Security: a.ControllerSecurity}
+		direct = conn.Access{Brokers: a.Controllers, Timeout: a.Timeout, Security: a.ControllerSecurity}
 	}
 	if v.Address != "" {
 		others := slices.DeleteFunc(slices.Clone(direct.Brokers), func(address string) bool { return address == v.Address })
@@ -245,7 +245,7 @@ func voterEntries(ctx context.Context, a Access, v *quorum.Replica, proof tokenp
 }
 
 func configsRequest(id kafka.NodeID) *kmsg.DescribeConfigsRequest {
-	req := cluster.BrokerConfigsRequest(int32(id))
+	req := rawconfigs.BrokerConfigsRequest(int32(id))
 	req.IncludeSynonyms = true
 	return req
 }
@@ -257,7 +257,7 @@ func configEntries(resp *kmsg.DescribeConfigsResponse, err error) ([]config.Entr
 	}
 	var entries []config.Entry
 	for _, r := range resp.Resources {
-		if err := failure.WithMessage(kerr.ErrorForCode(r.ErrorCode), conn.OrEmpty(r.ErrorMessage)); err != nil {
+		if err := brokererror.WithMessage(kerr.ErrorForCode(r.ErrorCode), conn.OrEmpty(r.ErrorMessage)); err != nil {
 			return nil, err
 		}
 		for _, c := range r.Configs {

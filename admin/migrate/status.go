@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/connection"
+	"kvorum/admin/internal/conn"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/clock"
 	"kvorum/migration/progress"
@@ -17,9 +19,10 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// Progress returns the state of a migration from ZooKeeper. a.Brokers are controller addresses unless a.ThroughBrokers is
-// set.
-func Progress(ctx context.Context, a Access) (p *progress.Progress, address string, err error) {
+// Progress returns the status of a migration from ZooKeeper. The status comes from the active controller or, if no reachable controller is active, from
+// the first reachable one. address identifies that controller. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+func Progress(ctx context.Context, access connection.Access) (p *progress.Progress, address string, err error) {
+	a := access.Internal()
 	if a, err = a.Route(ctx, protocol.KeyDescribeMigration); err != nil {
 		return nil, "", err
 	}
@@ -58,7 +61,7 @@ func migrationUnknown(problems []error) error {
 }
 
 // migrationAt requests the migration status from one controller.
-func migrationAt(ctx context.Context, a Access, address string) (*progress.Progress, error) {
+func migrationAt(ctx context.Context, a conn.Access, address string) (*progress.Progress, error) {
 	resp, err := sendToController(ctx, a, address, &protocol.DescribeMigrationRequest{})
 	if err != nil {
 		return nil, err
@@ -77,8 +80,10 @@ func migrationAt(ctx context.Context, a Access, address string) (*progress.Progr
 	return found, nil
 }
 
-// Alter sends a migration action to the active controller. a.Brokers are controller addresses unless a.ThroughBrokers is set.
-func Alter(ctx context.Context, a Access, action protocol.MigrationAction) error {
+// Alter requests a migration action from the active controller, and waits for it to complete. If another controller becomes active, Alter retries with
+// that controller until the timeout. Completed steps are not repeated. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+func Alter(ctx context.Context, access connection.Access, action protocol.MigrationAction) error {
+	a := access.Internal()
 	a, err := a.Route(ctx, protocol.KeyAlterMigration)
 	if err != nil {
 		return err
@@ -99,7 +104,7 @@ func Alter(ctx context.Context, a Access, action protocol.MigrationAction) error
 const alterPause = 200 * time.Millisecond
 
 // alterMigration makes one attempt. retry reports whether another controller may succeed.
-func alterMigration(ctx context.Context, a Access, action protocol.MigrationAction) (retry bool, err error) {
+func alterMigration(ctx context.Context, a conn.Access, action protocol.MigrationAction) (retry bool, err error) {
 	p, address, err := Progress(ctx, a)
 	if err != nil {
 		return false, err
@@ -134,6 +139,6 @@ func failureOf(code int16, message *string) error {
 }
 
 // sendToController sends a kvorum-specific request, which client libraries do not support, to the controller at address.
-func sendToController(ctx context.Context, a Access, address string, req kmsg.Request) (kmsg.Response, error) {
+func sendToController(ctx context.Context, a conn.Access, address string, req kmsg.Request) (kmsg.Response, error) {
 	return a.QueryNode(ctx, "controller", address, req)
 }

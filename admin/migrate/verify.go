@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/admin/metadata"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -25,7 +25,7 @@ const verifyTries = 5
 // errZooKeeperChanged is wrapped by the error for a ZooKeeper that changed during the read.
 var errZooKeeperChanged = errors.New("ZooKeeper was modified while it was being read")
 
-// Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for OpenMetadata;
+// Verify compares ZooKeeper's contents with the metadata log at the offset recorded in /migration. It changes nothing. path is as for metadata.Open;
 // "" uses the log of the running controllers in m, and also compares their configs with the brokers' configs.
 //
 // ZooKeeper has no snapshot reads. If the metadata changes during the read, or differs from the running controllers' metadata, Verify retries a few

@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/connection"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/failure"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -22,7 +22,7 @@ import (
 
 // Describe returns the mirror with the given name, or all mirrors if name is empty. It queries all live brokers, and fails only if none of them
 // responds or the named mirror does not exist. It requires DESCRIBE on the cluster.
-func Describe(ctx context.Context, c *admin.Cluster, name string) (*Report, error) {
+func Describe(ctx context.Context, c connection.Cluster, name string) (*Report, error) {
 	brokers, err := liveBrokers(ctx, conn.Of(c))
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func Describe(ctx context.Context, c *admin.Cluster, name string) (*Report, erro
 	access := conn.Of(c).Access
 	access.Timeout = min(access.Timeout, conn.ResponseTimeout) // A broker responds from memory, so a hung broker must not delay the others for long.
 	responses := make([]response, len(brokers))
-	cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		responses[i].broker = kafka.BrokerID(b.ID)
 		responses[i].err = query(ctx, access, b.Address(), protocol.KeyDescribeMirrors, "", mirror.Query{Mirror: name}, &responses[i].Description)
 	})
@@ -45,7 +45,7 @@ func Describe(ctx context.Context, c *admin.Cluster, name string) (*Report, erro
 }
 
 // Get is like Describe for one mirror, without the gaps. The partitions of a broker that does not respond are in StateUnknown.
-func Get(ctx context.Context, c *admin.Cluster, name string) (*Mirror, error) {
+func Get(ctx context.Context, c connection.Cluster, name string) (*Mirror, error) {
 	if name == "" {
 		return nil, errors.New("the name of a mirror must not be empty")
 	}
@@ -86,7 +86,7 @@ func query(ctx context.Context, a conn.Access, address string, key protocol.Key,
 	case resp == nil:
 		return unsupportedError{}
 	case errcode.Code(resp.ErrorCode) != errcode.None:
-		return failure.FromBroker(kerr.TypedErrorForCode(resp.ErrorCode), conn.DocumentError(resp).Error(), errcode.Code(resp.ErrorCode).Err())
+		return brokererror.FromBroker(kerr.TypedErrorForCode(resp.ErrorCode), conn.DocumentError(resp).Error(), errcode.Code(resp.ErrorCode).Err())
 	}
 	if err := jsondoc.Decode(resp.Document, result); err != nil {
 		return fmt.Errorf("invalid response from the broker at %s: %w", address, err)

@@ -1,5 +1,6 @@
-// Package mirrors extends package admin with the management of mirrors, which copy topics from another cluster with their offsets. Unlike admin, this
-// package can change in any release.
+// Package mirrors manages mirrors, which copy topics from another cluster with their offsets. Connect to the destination cluster, call [Alter] to create
+// or change a mirror, and call [Get] or [Describe] to follow it. [kvorum/admin/mirrors/verify] compares the copies with their source, and
+// [kvorum/admin/mirrors/cutover] makes them writable.
 //
 // An error matches errors.ErrUnsupported if the cluster runs Apache Kafka or a release without mirrors.
 package mirrors
@@ -11,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -125,6 +126,8 @@ func (m *Mirror) Lacks(f mirror.Finding) bool {
 }
 
 // Names returns the names of topics.
+//
+// Unstable: Names is exported only for kvorum's own packages.
 func Names(topics []Topic) []string {
 	names := make([]string, len(topics))
 	for i := range topics {
@@ -147,7 +150,7 @@ func (unsupportedError) Error() string {
 func (unsupportedError) Is(target error) bool { return target == errors.ErrUnsupported }
 
 // Alter sends a change to the active controller. It requires ALTER on the cluster. errcode.CodeOf returns the code of a rejection.
-func Alter(ctx context.Context, c *admin.Cluster, change mirror.Change) error {
+func Alter(ctx context.Context, c connection.Cluster, change mirror.Change) error {
 	client := conn.ControllerClient{Cluster: conn.Of(c), Key: protocol.KeyAlterMirror}
 	err := client.Query(ctx, change.Subject(), change, nil)
 	if errors.Is(err, conn.ErrNotServed) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/security"
+	"kvorum/admin/security"
 	"kvorum/protocol"
 	"kvorum/protocol/mirror"
 )
@@ -18,7 +18,7 @@ const readOnlyTimeout = 2 * time.Second
 
 // ReadOnlyTopics maps each mirror topic that is not promoted to the name of its mirror. It is meant for annotating other output, so it queries only one
 // broker, and returns nothing if that broker does not respond, does not support mirrors, or would deny the request.
-func ReadOnlyTopics(ctx context.Context, c *admin.Cluster) map[string]string {
+func ReadOnlyTopics(ctx context.Context, c connection.Cluster) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, readOnlyTimeout)
 	defer cancel()
 	// A denied request would appear in the audit log, although the user has not asked about mirrors.

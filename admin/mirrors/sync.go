@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/clock"
 	"kvorum/protocol"
@@ -19,7 +19,7 @@ import (
 
 // Preflight makes a broker check the source of a planned mirror. It changes nothing, and requires ALTER on the cluster. credentials is nil to use the
 // stored credentials of an existing mirror.
-func Preflight(ctx context.Context, c *admin.Cluster, name string, settings mirror.Settings, credentials mirror.Credentials) (*mirror.Preflight, error) {
+func Preflight(ctx context.Context, c connection.Cluster, name string, settings mirror.Settings, credentials mirror.Credentials) (*mirror.Preflight, error) {
 	brokers, err := liveBrokers(ctx, conn.Of(c))
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func addresses(brokers []cluster.BrokerInfo) []string {
 
 // Sync makes the coordinator of a mirror synchronize with the source immediately. The result has a Status, whose Error the caller must check. Sync
 // requires ALTER on the cluster.
-func Sync(ctx context.Context, c *admin.Cluster, req mirror.SyncRequest) (*mirror.SyncResult, error) {
+func Sync(ctx context.Context, c connection.Cluster, req mirror.SyncRequest) (*mirror.SyncResult, error) {
 	retries, cancel := context.WithTimeout(ctx, conn.Of(c).Access.Timeout)
 	defer cancel()
 	return conn.Retry(retries, func() (*mirror.SyncResult, error) {
@@ -71,7 +71,7 @@ func Sync(ctx context.Context, c *admin.Cluster, req mirror.SyncRequest) (*mirro
 
 // FreshSync returns the outcome of a successful synchronization that began after the call. It requires only DESCRIBE on the cluster, but is faster with
 // ALTER. The outcome is empty if the mirror has nothing left to synchronize.
-func (m *Mirror) FreshSync(ctx context.Context, c *admin.Cluster) (*mirror.SyncStatus, error) {
+func (m *Mirror) FreshSync(ctx context.Context, c connection.Cluster) (*mirror.SyncStatus, error) {
 	if !m.Paused {
 		// Unlike a periodic synchronization, a requested one cannot read a group while a transaction has offsets of that group.
 		result, err := m.SyncNow(ctx, c, mirror.SyncRequest{Mirror: m.Name})
@@ -83,7 +83,7 @@ func (m *Mirror) FreshSync(ctx context.Context, c *admin.Cluster) (*mirror.SyncS
 }
 
 // awaitSync waits for two more periodic synchronizations, because the first one may already be running. It does not compare the clocks of machines.
-func awaitSync(ctx context.Context, c *admin.Cluster, name string) (*mirror.SyncStatus, error) {
+func awaitSync(ctx context.Context, c connection.Cluster, name string) (*mirror.SyncStatus, error) {
 	const timeout, interval = 150 * time.Second, 500 * time.Millisecond // A synchronization can take a minute.
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -111,7 +111,7 @@ func awaitSync(ctx context.Context, c *admin.Cluster, name string) (*mirror.Sync
 }
 
 // SyncNow is like Sync, but makes one attempt with the coordinator that m names.
-func (m *Mirror) SyncNow(ctx context.Context, c *admin.Cluster, req mirror.SyncRequest) (*mirror.SyncResult, error) {
+func (m *Mirror) SyncNow(ctx context.Context, c connection.Cluster, req mirror.SyncRequest) (*mirror.SyncResult, error) {
 	brokers, err := liveBrokers(ctx, conn.Of(c))
 	if err != nil {
 		return nil, err

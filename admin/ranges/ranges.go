@@ -1,38 +1,234 @@
-// Package ranges extends package admin with the reader that the console's record browser needs. Unlike admin, this package can change in any release.
+// Package ranges reads offset ranges of a topic for the console's record browser, and accounts for every offset in them. Applications should use
+// [kvorum/admin/records].
+//
+// Unstable: this package is exported only for kvorum's own packages.
 package ranges
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/records"
+	"kvorum/admin/internal/rawoffsets"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
+	"kvorum/internal/clock"
 )
 
-// Reader reads offset ranges of one topic and accounts for every offset in them. See [records.RangeReader].
-type Reader = records.RangeReader
-
-// NewReader returns a reader for a topic. If committed is set, the reader omits the records of open and aborted transactions.
-func NewReader(ctx context.Context, c *admin.Cluster, topic string, committed bool) (*Reader, error) {
-	return records.NewRangeReader(ctx, conn.Of(c), topic, committed)
+// Reader reads offset ranges of one topic and accounts for every offset in them. Unlike Read, it reports an unavailable partition and continues
+// with the others. It is not safe for concurrent use.
+type Reader struct {
+	cluster   *conn.Cluster
+	topic     string
+	id        [16]byte
+	committed bool
+	leaders   map[int32]int32 // by partition; negative if the partition is offline
 }
 
-// Range is the offsets [From, To) of a partition. See [records.OffsetRange].
-type Range = records.OffsetRange
+// Range is the offsets [From, To) of a partition.
+type Range struct {
+	Partition int32
+	From, To  int64
+}
 
-// Bounds is the result of Reader.Bounds for one partition. See [records.PartitionBounds].
-type Bounds = records.PartitionBounds
+// Bounds is the result of Reader.Bounds for one partition.
+type Bounds struct {
+	Partition int32
+	// Start is the log start offset. End is the high watermark, or the last stable offset if the reader reads only committed records.
+	Start, End int64
+	// HighWatermark exceeds End if an open transaction withholds records from the reader.
+	HighWatermark int64
+	// Offset is the requested position, between Start and End.
+	Offset int64
+	// Err explains why the offsets are unknown.
+	Err error
+}
 
-// Chunk is a part of a range that Reader.Read has processed. See [records.RangeChunk].
-type Chunk = records.RangeChunk
+// errOffline is the error for a partition without a leader.
+var errOffline = errors.New("the partition is offline")
 
-// Record is a record whose key, value and headers are bytes, as in Chunk.Records. admin.RecordOf converts it to an admin.Record.
+// NewReader returns a reader for a topic. If committed is set, the reader omits the records of open and aborted transactions.
+func NewReader(ctx context.Context, cl connection.Cluster, topic string, committed bool) (*Reader, error) {
+	c := conn.Of(cl)
+	r := &Reader{cluster: c, topic: topic, committed: committed}
+	if err := r.findLeaders(ctx); err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+// TopicID returns the ID of the topic. It is zero for brokers that do not support topic IDs.
+func (r *Reader) TopicID() [16]byte { return r.id }
+
+// Decode returns record with its key and value converted to JSON, as [records.Decode] does. It does not modify record, and returns record itself if no
+// schema registry is configured.
+func (r *Reader) Decode(ctx context.Context, record *kgo.Record) *kgo.Record {
+	if r.cluster.Access.Schemas == nil {
+		return record
+	}
+	decoded := *record
+	records.Decode(ctx, r.cluster, &decoded)
+	return &decoded
+}
+
+func (r *Reader) findLeaders(ctx context.Context) error {
+	m, err := r.cluster.Metadata(ctx, r.topic)
+	if err != nil {
+		return err
+	}
+	t, found := m.Topics[r.topic]
+	switch {
+	case !found, errors.Is(t.Err, kerr.UnknownTopicOrPartition), errors.Is(t.Err, kerr.InvalidTopicException):
+		return conn.NoTopic(r.topic)
+	case t.Err != nil:
+		return fmt.Errorf("look up topic %s: %w", r.topic, t.Err)
+	case r.leaders != nil && t.ID != r.id:
+		return fmt.Errorf("topic %s was deleted and created again during the read", r.topic)
+	}
+	r.id, r.leaders = t.ID, make(map[int32]int32, len(t.Partitions))
+	for id, p := range t.Partitions {
+		r.leaders[id] = p.Leader
+	}
+	return nil
+}
+
+// Bounds returns the current offsets of all partitions in order, and resolves a position in each. A partition that is unavailable has Err set.
+func (r *Reader) Bounds(ctx context.Context, at offsets.Position) ([]Bounds, error) {
+	if err := r.findLeaders(ctx); err != nil {
+		return nil, err
+	}
+	partitions := slices.Sorted(maps.Keys(r.leaders))
+	failed := map[int32]error{}
+	list := func(timestamp int64, committed bool) map[int32]int64 {
+		return r.listWithRetry(ctx, partitions, timestamp, committed, failed)
+	}
+	// Offsets only grow, so this order of requests yields start <= stable <= high watermark.
+	start, end := list(rawoffsets.EarliestTimestamp, false), list(rawoffsets.LatestTimestamp, r.committed)
+	high := end
+	if r.committed {
+		high = list(rawoffsets.LatestTimestamp, false)
+	}
+	var timed map[int32]int64
+	if ms, ok := offsets.TimestampOf(at); ok {
+		timed = list(max(ms, 0), false) // Negative timestamps have special meanings.
+	}
+	all := make([]Bounds, len(partitions))
+	for i, p := range partitions {
+		if all[i] = (Bounds{Partition: p, Err: failed[p]}); failed[p] == nil {
+			b := &all[i]
+			b.Start, b.End, b.HighWatermark = start[p], max(start[p], end[p]), max(start[p], high[p])
+			b.Offset = offsets.OffsetIn(at, b.Start, b.End, timed[p])
+		} else if errors.Is(failed[p], kerr.TopicAuthorizationFailed) {
+			return nil, fmt.Errorf("list the offsets of %s: %w", r.topic, failed[p])
+		}
+	}
+	return all, ctx.Err()
+}
+
+// maxListAttempts limits the ListOffsets requests for one partition. The attempts span a leader change, but do not wait for a failover.
+const maxListAttempts = 5
+
+// listWithRetry returns the offsets at a timestamp. It skips the partitions in failed, and adds the partitions that fail.
+func (r *Reader) listWithRetry(ctx context.Context, partitions []int32, timestamp int64, committed bool, failed map[int32]error) map[int32]int64 {
+	found := map[int32]int64{}
+	pending := slices.DeleteFunc(slices.Clone(partitions), func(p int32) bool { return failed[p] != nil })
+	for attempt := 1; len(pending) > 0; attempt++ {
+		var mu sync.Mutex
+		var requests sync.WaitGroup
+		byLeader := map[int32][]int32{}
+		for _, p := range pending {
+			byLeader[r.leaders[p]] = append(byLeader[r.leaders[p]], p)
+		}
+		for leader, led := range byLeader {
+			requests.Go(func() {
+				listed, errs := r.list(ctx, leader, led, timestamp, committed)
+				mu.Lock()
+				defer mu.Unlock()
+				for _, p := range led {
+					found[p], failed[p] = listed[p], errs[p]
+				}
+			})
+		}
+		requests.Wait()
+		pending = slices.DeleteFunc(pending, func(p int32) bool { return !worthRetrying(failed[p]) })
+		if len(pending) == 0 || attempt == maxListAttempts || !clock.Sleep(ctx, retryDelay(attempt)) || r.findLeaders(ctx) != nil {
+			break
+		}
+	}
+	return found
+}
+
+// list sends one ListOffsets request. Every partition has either an offset or an error in the result.
+func (r *Reader) list(ctx context.Context, leader int32, partitions []int32, timestamp int64, committed bool) (map[int32]int64, map[int32]error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel, req.Topics = isolationLevel(committed), []kmsg.ListOffsetsRequestTopic{{Topic: r.topic}}
+	for _, p := range partitions {
+		one := kmsg.NewListOffsetsRequestTopicPartition()
+		one.Partition, one.Timestamp = p, timestamp
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, one)
+	}
+	found, errs := map[int32]int64{}, map[int32]error{}
+	resp, err := r.request(ctx, leader, req)
+	missing := err
+	if err == nil {
+		missing = fmt.Errorf("broker %d omitted the partition from its response", leader)
+	}
+	for _, p := range partitions {
+		errs[p] = missing
+	}
+	if err == nil {
+		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range t.Partitions {
+				found[p.Partition], errs[p.Partition] = p.Offset, kerr.ErrorForCode(p.ErrorCode)
+			}
+		}
+	}
+	return found, errs
+}
+
+func (r *Reader) request(ctx context.Context, leader int32, req kmsg.Request) (kmsg.Response, error) {
+	if leader < 0 {
+		return nil, errOffline
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.cluster.Access.Timeout)
+	defer cancel()
+	resp, err := r.cluster.Client.Broker(int(leader)).Request(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("no response from broker %d: %w", leader, err)
+	}
+	return resp, nil
+}
+
+// worthRetrying reports whether another attempt may succeed soon. A request that timed out has already used its time.
+func worthRetrying(err error) bool {
+	if code := (*kerr.Error)(nil); errors.As(err, &code) {
+		return code.Retriable
+	}
+	return err != nil && !errors.Is(err, errOffline) && !errors.Is(err, context.DeadlineExceeded)
+}
+
+// retryDelay returns the backoff after a number of failed attempts.
+func retryDelay(attempts int) time.Duration { return min(25*time.Millisecond<<attempts, time.Second) }
+
+func isolationLevel(committed bool) int8 {
+	if committed {
+		return 1
+	}
+	return 0
+}
+
+// Record is a record whose key, value and headers are bytes, as in Chunk.Records. records.FromClient converts it to its JSON representation.
 type Record = kgo.Record
 
 // Header is a header of a Record.
 type Header = kgo.RecordHeader
-
-// ErrDeleted is the error for offsets that were deleted before they could be read.
-var ErrDeleted = records.ErrRecordsDeleted

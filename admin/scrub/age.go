@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 )
 
@@ -16,7 +16,9 @@ const probeTimeout = time.Second
 
 // ProbeAge requests the age of the oldest unscrubbed data on the brokers that respond promptly. The caller must call the returned function, which waits for
 // the result. The result is 0 if no broker has responded.
-func ProbeAge(ctx context.Context, c *admin.Cluster) func() time.Duration {
+//
+// Unstable: ProbeAge is exported only for kvorum's own packages.
+func ProbeAge(ctx context.Context, c connection.Cluster) func() time.Duration {
 	var probing sync.WaitGroup
 	var oldest time.Duration
 	probing.Go(func() {
@@ -27,7 +29,7 @@ func ProbeAge(ctx context.Context, c *admin.Cluster) func() time.Duration {
 			return
 		}
 		ages := make([]time.Duration, len(brokers))
-		cluster.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 			if b.State != cluster.BrokerUp {
 				return
 			}

@@ -1,4 +1,5 @@
-// Package scrub extends package admin with the brokers' scrubbers and their open corruption. Unlike admin, this package can change in any release.
+// Package scrub controls the brokers' scrubbers, which read stored records to find corruption. Call [Start] and then [Scrub.Wait] to check records now,
+// and [Describe] to see a broker's progress and its unrepaired corruption.
 package scrub
 
 import (
@@ -8,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/cluster"
+	"kvorum/admin/cluster"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/clock"
 	"kvorum/protocol"
@@ -51,13 +52,13 @@ type Scrub struct {
 }
 
 // Describe returns the state of the scrubber at an address. It requires DESCRIBE on the cluster.
-func Describe(ctx context.Context, c *admin.Cluster, address string) (status scrubbing.Status, err error) {
+func Describe(ctx context.Context, c connection.Cluster, address string) (status scrubbing.Status, err error) {
 	err = request(ctx, conn.Of(c).Access, address, protocol.KeyDescribeScrub, "", scrubbing.Query{}, &status)
 	return status, err
 }
 
 // Start starts a scrub on every broker, and fails if no broker accepts it. It requires ALTER on the cluster.
-func Start(ctx context.Context, c *admin.Cluster, q scrubbing.Query) (*Scrub, error) {
+func Start(ctx context.Context, c connection.Cluster, q scrubbing.Query) (*Scrub, error) {
 	if len(q.Topics) > 0 {
 		if err := conn.Of(c).CheckTopics(ctx, q.Topics); err != nil {
 			return nil, err
@@ -69,7 +70,7 @@ func Start(ctx context.Context, c *admin.Cluster, q scrubbing.Query) (*Scrub, er
 	}
 	s := &Scrub{Brokers: make([]Broker, len(registered)), access: conn.Of(c).Access, registered: registered, query: q}
 	failures := make([]error, len(registered))
-	cluster.EachBroker(registered, func(i int, info *cluster.BrokerInfo) {
+	conn.EachBroker(registered, func(i int, info *cluster.BrokerInfo) {
 		b := &s.Brokers[i]
 		b.ID, b.Findings = info.ID, []scrubbing.Finding{}
 		switch failures[i] = request(ctx, s.access, info.Address(), protocol.KeyStartScrub, scrubbing.StartSubject, q, &b.Status); {
@@ -115,7 +116,7 @@ func (b Broker) has(state scrubbing.State) bool {
 }
 
 func (s *Scrub) poll(ctx context.Context) {
-	cluster.EachBroker(s.registered, func(i int, info *cluster.BrokerInfo) {
+	conn.EachBroker(s.registered, func(i int, info *cluster.BrokerInfo) {
 		b := &s.Brokers[i]
 		if b.respondedAt.IsZero() {
 			return

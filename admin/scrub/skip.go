@@ -6,7 +6,7 @@ import (
 	"net"
 	"strconv"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/protocol"
 	"kvorum/protocol/scrubbing"
@@ -14,7 +14,7 @@ import (
 
 // Skip makes the leader of a partition give up the corrupt offsets in a range of which no intact copy exists, and returns those offsets. It requires ALTER on
 // the cluster and DELETE on the topic.
-func Skip(ctx context.Context, c *admin.Cluster, topic string, q scrubbing.Skip) (skipped []scrubbing.Range, _ error) {
+func Skip(ctx context.Context, c connection.Cluster, topic string, q scrubbing.Skip) (skipped []scrubbing.Range, _ error) {
 	if err := conn.Of(c).CheckTopics(ctx, []string{topic}); err != nil {
 		return nil, err
 	}

@@ -1,5 +1,3 @@
-// Package storage works on a node's log directories on this machine. Format prepares them, Replace prepares a controller's replacement disk, Verify
-// checks their files, and Locate finds a record.
-//
-// Package admin exports the same operations under names that are stable across releases.
+// Package storage works on a node's log directories on this machine, and needs no running cluster. Use [Format] to prepare them, [Verify] to check their
+// files, and [Locate] to find a record. [Replace] prepares a controller's replacement disk, for which it contacts the other controllers.
 package storage

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/admin/internal/localdir"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"

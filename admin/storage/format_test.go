@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"

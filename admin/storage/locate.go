@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/broker/storage"
 	dirfiles "kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/logdirs"

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/localdir"
-	"kvorum/admin/internal/quorum"
+	"kvorum/admin/quorum"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"

@@ -11,6 +11,8 @@ import (
 )
 
 // Replayed is the result of Replay.
+//
+// Unstable: Replayed is exported only for kvorum's own packages.
 type Replayed struct {
 	Directory string `json:"directory"`
 	// Found is false if the directory has no write-ahead log, so that there was nothing to do.
@@ -29,6 +31,8 @@ type Replayed struct {
 }
 
 // Replay applies the write-ahead log of a stopped broker's log directory to its segments and removes it, which leaves the directory in Apache Kafka's format.
+//
+// Unstable: Replay is exported only for kvorum's own packages.
 func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
 	switch _, err := nodedir.ReadMeta(dir); {
 	case errors.Is(err, nodedir.ErrNotFormatted): // This error advises formatting the directory, which is dangerous after a typo.

@@ -17,7 +17,7 @@ import (
 // TestEachStepHasACommand checks that every step that package admin recommends has a valid command or flag.
 func TestEachStepHasACommand(t *testing.T) {
 	t.Parallel()
-	file, err := parser.ParseFile(token.NewFileSet(), "../../admin/internal/advice/advice.go", nil, 0)
+	file, err := parser.ParseFile(token.NewFileSet(), "../../admin/advice/advice.go", nil, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

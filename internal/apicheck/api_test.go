@@ -26,23 +26,29 @@ var superseded = map[string][]string{
 		"kvorum/migration/kraft: Controller: old is comparable, new is not",
 		"kvorum/metadatalog/image: MaxMetadataVersion: value changed from 30 to 33",
 	},
+	"9e5e26f": { // 741bd2d3 renamed both, before the package was promised.
+		"kvorum/admin/declared: Mistakes: removed",
+		"kvorum/admin/declared: Named: removed",
+	},
 }
 
 const repository = "../.."
 
-// public includes protocol/errors, which no signature mentions, because callers need it to inspect the errors that admin returns.
-var public = []string{"kvorum/admin", "kvorum/broker/kvorumtest", "kvorum/protocol/errors"}
-
 func TestAPIIsCompatibleWithTheRelease(t *testing.T) {
 	for release := range strings.SplitSeq(*releases, ",") {
 		t.Run(release, func(t *testing.T) {
-			released := load(t, checkOut(t, release))
-			exposed := exposedNames(released, public)
-			if len(exposed) <= len(public) {
+			released, promised := load(t, checkOut(t, release))
+			current, promisedNow := load(t, repository) // incompatibleChanges modifies it, so each release needs its own.
+			backdated := released[connectionPackage] == nil
+			if backdated {
+				promised = promisedNow.backdatedTo(released)
+			}
+			exposed := exposedNames(released, promised)
+			if len(exposed) <= len(promised.packages) {
 				t.Fatalf("found exposed names in only %d packages; the public packages also expose types of other packages", len(exposed))
 			}
-			for _, change := range incompatibleChanges(exposed, released, load(t, repository)) {
-				if !slices.Contains(superseded[release], change) {
+			for _, change := range incompatibleChanges(exposed, released, current) {
+				if !slices.Contains(superseded[release], change) && !promised.exempts(change) && (!backdated || !onlyWidensConnections(change)) {
 					t.Errorf("incompatible with %s: %s", release, change)
 				}
 			}
@@ -78,15 +84,15 @@ func checkOut(t *testing.T, commit string) string {
 	return dir
 }
 
-// load type-checks the public packages in dir and everything that they import. It works from source without function bodies, which is much
-// faster than compiling the release.
-func load(t *testing.T, dir string) tree {
+// load type-checks the public packages in dir and everything that they import, and reads what their documentation promises. It works from source
+// without function bodies, which is much faster than compiling the release.
+func load(t *testing.T, dir string) (tree, promise) {
 	t.Helper()
 	roots, err := packages.Load(&packages.Config{
 		Dir: dir, Env: append(os.Environ(), "GOWORK=", "CGO_ENABLED=0"),
 		Mode:      packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
 		ParseFile: parseDeclarations,
-	}, public...)
+	}, append([]string{"kvorum/admin/..."}, alwaysPublic...)...)
 	if err != nil {
 		t.Fatalf("load the packages in %s: %v", dir, err)
 	}
@@ -104,11 +110,15 @@ func load(t *testing.T, dir string) tree {
 		}
 		all[p.PkgPath] = p.Types
 	}
-	return all
+	promised := promise{unstable: map[string]bool{}}
+	for _, p := range roots {
+		promised.add(p.PkgPath, p.Syntax)
+	}
+	return all, promised
 }
 
 func parseDeclarations(fset *token.FileSet, name string, source []byte) (*ast.File, error) {
-	file, err := parser.ParseFile(fset, name, source, parser.SkipObjectResolution)
+	file, err := parser.ParseFile(fset, name, source, parser.ParseComments|parser.SkipObjectResolution)
 	if err != nil {
 		return nil, err
 	}

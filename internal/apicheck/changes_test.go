@@ -23,9 +23,11 @@ import "kvorum/inner"
 func Describe() inner.Outer { panic(0) }`
 )
 
+var onlyAdmin = promise{packages: []string{"kvorum/admin"}}
+
 func TestOnlyChangesToExposedNamesAreReported(t *testing.T) {
 	released := check(t, innerSource, publicSource)
-	exposed := exposedNames(released, []string{"kvorum/admin"})
+	exposed := exposedNames(released, onlyAdmin)
 	for _, c := range []struct{ old, replacement, want string }{
 		{"Items", "Entries", "kvorum/inner: Outer.Items: removed"},
 		{"Close", "Stop", "kvorum/inner: (*Nested).Close: removed"},
@@ -67,7 +69,7 @@ const Ready = inner.Ready
 func Describe() []inner.Details { panic(0) }`
 	)
 	released := check(t, "package inner", before)
-	exposed := exposedNames(released, []string{"kvorum/admin"})
+	exposed := exposedNames(released, onlyAdmin)
 	for _, c := range []struct{ old, replacement, want string }{
 		{"Details", "Renamed", ""},
 		{"Name string", "Name, Added string", ""},
@@ -94,8 +96,15 @@ func Describe() []inner.Details { panic(0) }`
 // check type-checks the public package and the package that it imports.
 func check(t *testing.T, inner, public string) tree {
 	t.Helper()
+	return checkAt(t, "kvorum/inner", inner, public)
+}
+
+// checkAt is like check, but gives the imported package another path.
+func checkAt(t *testing.T, path, inner, public string) tree {
+	t.Helper()
+	public = strings.ReplaceAll(public, "kvorum/inner", path)
 	all, fset := tree{}, token.NewFileSet()
-	for _, p := range []struct{ path, source string }{{"kvorum/inner", inner}, {"kvorum/admin", public}} {
+	for _, p := range []struct{ path, source string }{{path, inner}, {"kvorum/admin", public}} {
 		file, err := parser.ParseFile(fset, p.path, p.source, 0)
 		if err != nil {
 			t.Fatal(err)

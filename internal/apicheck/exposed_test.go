@@ -14,21 +14,31 @@ import (
 // names is a set of package-level names for each import path.
 type names map[string]map[string]bool
 
-// exposedNames returns everything that the public packages export, the kvorum types that a caller can reach from there, and the constants of those types.
-func exposedNames(all tree, public []string) names {
-	exposed := names{}
-	for _, path := range public {
+// exposedNames returns every name that is promised, the kvorum types that a caller can reach from there, and the constants of those types.
+func exposedNames(all tree, promised promise) names {
+	e := exposure{names{}, promised}
+	for _, path := range promised.packages {
 		scope := all[path].Scope()
 		for _, name := range scope.Names() {
-			if object := scope.Lookup(name); object.Exported() {
-				exposed.addObject(object)
+			object := scope.Lookup(name)
+			named, _ := object.Type().(*types.Named)
+			ofUnstableType := named != nil && named.Obj().Pkg() == all[path] && promised.unstable[path+": "+named.Obj().Name()]
+			if object.Exported() && !promised.unstable[path+": "+name] && !ofUnstableType {
+				e.addObject(object)
 			}
 		}
 	}
-	return exposed
+	return e.names
 }
 
-func (n names) addObject(object types.Object) {
+// exposure collects the names that a promise exposes.
+type exposure struct {
+	names    names
+	promised promise
+}
+
+func (e exposure) addObject(object types.Object) {
+	n := e.names
 	if object.Pkg() == nil || !strings.HasPrefix(object.Pkg().Path(), "kvorum/") || n[object.Pkg().Path()][object.Name()] {
 		return
 	}
@@ -37,57 +47,60 @@ func (n names) addObject(object types.Object) {
 		n[path] = map[string]bool{}
 	}
 	n[path][object.Name()] = true
-	n.addType(object.Type())
+	e.addType(object.Type())
 
 	named, ok := object.Type().(*types.Named)
 	if !ok || named.Obj() != object {
 		return
 	}
-	n.addType(named.Underlying())
+	e.addType(named.Underlying())
 	for method := range named.Methods() {
-		if method.Exported() {
-			n.addType(method.Type())
+		if method.Exported() && !e.promised.unstable[path+": "+object.Name()+"."+method.Name()] {
+			e.addType(method.Type())
 		}
 	}
 	scope := object.Pkg().Scope()
 	for _, name := range scope.Names() {
 		if constant, ok := scope.Lookup(name).(*types.Const); ok && constant.Exported() && constant.Type() == named {
-			n.addObject(constant)
+			e.addObject(constant)
 		}
 	}
 }
 
-func (n names) addType(t types.Type) {
+func (e exposure) addType(t types.Type) {
 	switch t := t.(type) {
 	case *types.Alias:
-		n.addType(types.Unalias(t))
+		e.addType(types.Unalias(t))
 	case *types.Named:
-		n.addObject(t.Obj())
+		e.addObject(t.Obj())
 		for argument := range t.TypeArgs().Types() {
-			n.addType(argument)
+			e.addType(argument)
 		}
 	case *types.Struct:
 		for field := range t.Fields() {
-			if field.Exported() || field.Embedded() {
-				n.addType(field.Type())
+			if field.Exported() || field.Embedded() && promotesExportedNames(field.Type()) {
+				e.addType(field.Type())
 			}
 		}
 	case *types.Interface:
 		for method := range t.Methods() {
-			n.addType(method.Type())
+			// The methods of the interfaces in package connection only seal them.
+			if method.Exported() && (method.Pkg() == nil || method.Pkg().Path() != connectionPackage) {
+				e.addType(method.Type())
+			}
 		}
 	case *types.Signature:
-		n.addType(t.Params())
-		n.addType(t.Results())
+		e.addType(t.Params())
+		e.addType(t.Results())
 	case *types.Tuple:
 		for variable := range t.Variables() {
-			n.addType(variable.Type())
+			e.addType(variable.Type())
 		}
 	case *types.Map:
-		n.addType(t.Key())
-		n.addType(t.Elem())
+		e.addType(t.Key())
+		e.addType(t.Elem())
 	case interface{ Elem() types.Type }: // A pointer, slice, array or channel.
-		n.addType(t.Elem())
+		e.addType(t.Elem())
 	}
 }
 
@@ -95,6 +108,7 @@ func (n names) addType(t types.Type) {
 // another package only by name. It modifies current.
 func incompatibleChanges(exposed names, released, current tree) []string {
 	undoMoves(exposed, released, current)
+	undoInternalMoves(exposed, released, current)
 	var changes []string
 	for _, path := range slices.Sorted(maps.Keys(exposed)) {
 		if current[path] == nil {
@@ -176,4 +190,13 @@ func undoMoves(exposed names, released, current tree) {
 
 func rename(t *types.TypeName, pkg *types.Package, name string) {
 	*t = *types.NewTypeName(t.Pos(), pkg, name, t.Type())
+}
+
+// promotesExportedNames reports whether embedding t can add a field or a method to the API of a struct.
+func promotesExportedNames(t types.Type) bool {
+	s, isStruct := t.Underlying().(*types.Struct)
+	if !isStruct || slices.ContainsFunc(slices.Collect(s.Fields()), func(f *types.Var) bool { return f.Exported() || f.Embedded() }) {
+		return true
+	}
+	return slices.ContainsFunc(slices.Collect(types.NewMethodSet(types.NewPointer(t)).Methods()), func(m *types.Selection) bool { return m.Obj().Exported() })
 }

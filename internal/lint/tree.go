@@ -141,6 +141,7 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkReach(p)...)
 		found = append(found, t.checkPurity(p)...)
 		found = append(found, t.checkDocs(p)...)
+		found = append(found, t.checkPublicDocs(p)...)
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
 		found = append(found, t.checkOwnTerms(p)...)

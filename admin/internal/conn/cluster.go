@@ -3,6 +3,7 @@ package conn
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -58,6 +59,8 @@ type Cluster struct {
 	Admin     *kadm.Client
 	// ForwardedTracker tracks the in-flight requests that need the active controller.
 	ForwardedTracker forwardedTracker
+	// State holds what the packages for the subjects remember between calls. As with the values of a context, each package uses a key of its own type.
+	State sync.Map
 
 	stallChecks stallChecks
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/failure"
+	"kvorum/admin/failure"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -49,7 +50,7 @@ func (c *ControllerClient) Query(ctx context.Context, subject string, document, 
 		return err
 	}
 	if code := errcode.Code(resp.ErrorCode); code != errcode.None {
-		return failure.FromBroker(kerr.TypedErrorForCode(resp.ErrorCode), DocumentError(resp).Error(), code.Err())
+		return brokererror.FromBroker(kerr.TypedErrorForCode(resp.ErrorCode), DocumentError(resp).Error(), code.Err())
 	}
 	if result == nil {
 		return nil
@@ -72,7 +73,7 @@ func (c *ControllerClient) send(ctx context.Context, req *protocol.DocumentReque
 		if resp := body.(*protocol.DocumentResponse); errcode.Code(resp.ErrorCode) != errcode.NotController {
 			return resp, nil
 		}
-		failed = &NoController{}
+		failed = &failure.NoController{}
 	}
 	return nil, failed
 }
@@ -100,13 +101,14 @@ func (c *ControllerClient) route(ctx context.Context) error {
 	a := c.Cluster.Access
 	a.ThroughBrokers = true
 	found, err := a.describeQuorum(ctx, false)
-	if err != nil && !errors.Is(err, ErrOnZooKeeper) && !errors.As(err, new(*NoController)) && errcode.CodeOf(err) != errcode.ClusterAuthorizationFailed {
+	if err != nil && !errors.Is(err, failure.ErrOnZooKeeper) && !errors.As(err, new(*failure.NoController)) &&
+		errcode.CodeOf(err) != errcode.ClusterAuthorizationFailed {
 		if a.Brokers = c.Cluster.liveAddresses(ctx); len(a.Brokers) > 0 {
 			found, err = a.describeQuorum(ctx, false)
 		}
 	}
 	switch {
-	case errors.Is(err, ErrOnZooKeeper):
+	case errors.Is(err, failure.ErrOnZooKeeper):
 		return ErrNotServed
 	case err != nil:
 		return err

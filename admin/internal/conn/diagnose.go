@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/admin/failure"
 	"kvorum/admin/internal/disklimit"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/problem"
@@ -35,13 +36,13 @@ func (a Access) withCauses(ctx context.Context, failed []error) []error {
 	causes := slices.Clone(failed)
 	var wg sync.WaitGroup
 	for i, err := range failed {
-		var none *NoController
+		var none *failure.NoController
 		if !errors.As(err, &none) {
 			continue
 		}
 		wg.Go(func() {
 			if cause := a.whyNotElecting(ctx, a.Brokers[i]); cause != "" {
-				causes[i] = &NoController{Said: cause}
+				causes[i] = &failure.NoController{Said: cause}
 			}
 		})
 	}

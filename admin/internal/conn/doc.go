@@ -1,3 +1,3 @@
 // Package conn connects to brokers and controllers, routes requests to the active controller, and explains why a node is unreachable. The packages for
-// the subjects of admin send their requests through a Cluster or an Access.
+// the subjects of admin receive a Cluster or an Access through the interfaces of package connection, and send their requests through it.
 package conn

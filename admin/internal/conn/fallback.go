@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )

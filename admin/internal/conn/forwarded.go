@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/failure"
 )
 
 // Brokers forward some requests to the active controller. If no controller is active, they wait until the request times out, and the client sees a
@@ -38,7 +40,7 @@ type forwardedTracker struct {
 	waiting atomic.Int32
 	sent    atomic.Bool // whether any such request was sent
 	// none is set once a check has found that no controller is active.
-	none atomic.Pointer[NoController]
+	none atomic.Pointer[failure.NoController]
 }
 
 // OnBrokerWrite implements kgo.HookBrokerWrite.
@@ -74,9 +76,9 @@ func (c *Cluster) Within(ctx context.Context) (context.Context, context.CancelFu
 }
 
 // noController describes the quorum. It returns a NoController if no controller is active, and nil otherwise. timeout limits each request.
-func (c *Cluster) noController(ctx context.Context, timeout time.Duration) *NoController {
+func (c *Cluster) noController(ctx context.Context, timeout time.Duration) *failure.NoController {
 	_, _, err := QuorumFrom(ctx, c.Access.Brokers[0], false, timeout, c.Access.ConnectOptions()...)
-	var none *NoController
+	var none *failure.NoController
 	if !errors.As(err, &none) {
 		return nil
 	}

@@ -1,7 +1,12 @@
 package conn
 
-// Handle lets the packages that extend admin reach the Cluster inside an admin.Cluster. It has no exported field or method, so embedding it adds
-// nothing to the public API.
+// Holder is a *Cluster, or a value that embeds a Handle. Its method is unexported, so an application cannot reach the Cluster inside an admin.Cluster.
+type Holder interface{ unwrap() *Cluster }
+
+// Of returns the Cluster that h holds.
+func Of(h Holder) *Cluster { return h.unwrap() }
+
+// Handle makes the type that embeds it a Holder. It has no exported field or method, so embedding it adds nothing to the public API.
 type Handle struct{ cluster *Cluster }
 
 // NewHandle returns a Handle for c.
@@ -9,5 +14,7 @@ func NewHandle(c *Cluster) Handle { return Handle{c} }
 
 func (h Handle) unwrap() *Cluster { return h.cluster }
 
-// Of returns the Cluster of a value that embeds a Handle.
-func Of(v interface{ unwrap() *Cluster }) *Cluster { return v.unwrap() }
+func (c *Cluster) unwrap() *Cluster { return c }
+
+// Internal implements connection.Access, so that one subject can pass its Access to another, including the shared dialer.
+func (a Access) Internal() Access { return a }

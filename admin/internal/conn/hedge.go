@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/failure"
 )
 
 // hedgeDelay is how long an attempt may take before the next one starts alongside it.
@@ -84,7 +86,7 @@ func closedByPeer(err error) bool {
 
 // nodeFailed reports whether err is specific to the node that was used, so that another node may succeed.
 func nodeFailed(err error) bool {
-	return dialFailed(err) || closedByPeer(err) || timedOut(err) || errors.Is(err, kerr.RequestTimedOut) || errors.As(err, new(*NoController))
+	return dialFailed(err) || closedByPeer(err) || timedOut(err) || errors.Is(err, kerr.RequestTimedOut) || errors.As(err, new(*failure.NoController))
 }
 
 // Forward sends a read-only request that brokers forward to the active controller. An isolated broker holds such a request, so Forward hedges it

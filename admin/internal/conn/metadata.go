@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/advice"
+	"kvorum/admin/advice"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/protocol/errcode"
 )
 
@@ -129,4 +130,24 @@ func (c *Cluster) ID(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return described.ClusterID, nil
+}
+
+// SendUnregister removes the registration of a broker without checking any precondition.
+func SendUnregister(ctx context.Context, c *Cluster, id int32) error {
+	req := kmsg.NewPtrUnregisterBrokerRequest()
+	req.BrokerID = id
+	within, cancel := c.Within(ctx)
+	defer cancel()
+	resp, err := req.RequestWith(within, c.Client)
+	if err == nil {
+		message := ""
+		if resp.ErrorMessage != nil {
+			message = *resp.ErrorMessage
+		}
+		err = brokererror.WithMessage(kerr.ErrorForCode(resp.ErrorCode), message)
+	}
+	if err != nil {
+		return fmt.Errorf("unregister broker %d: %w", id, err)
+	}
+	return nil
 }

@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/advice"
-	"kvorum/admin/internal/failure"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -51,8 +52,10 @@ func (a Access) describeQuorum(ctx context.Context, controllers bool) (Described
 func (a Access) QuorumThroughBrokers(ctx context.Context) (DescribedQuorum, error) {
 	var failed []error
 	got, err := Hedge[DescribedQuorum]{
-		Attempts:  2,
-		Retriable: func(err error) bool { return errors.As(err, new(*NoController)) || len(a.peers) > 0 && nodeFailed(err) },
+		Attempts: 2,
+		Retriable: func(err error) bool {
+			return errors.As(err, new(*failure.NoController)) || len(a.peers) > 0 && nodeFailed(err)
+		},
 		Send: func(ctx context.Context, attempt int) (got DescribedQuorum, _ error) {
 			if attempt == 0 {
 				if got, failed = a.firstQuorum(ctx, a.Brokers, false); failed != nil {
@@ -63,7 +66,7 @@ func (a Access) QuorumThroughBrokers(ctx context.Context) (DescribedQuorum, erro
 			if got, ok := a.QuorumElsewhere(ctx); ok {
 				return got, nil
 			}
-			return got, &NoController{}
+			return got, &failure.NoController{}
 		},
 	}.Run(ctx)
 	if err != nil {
@@ -76,14 +79,15 @@ func (a Access) QuorumThroughBrokers(ctx context.Context) (DescribedQuorum, erro
 func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) error {
 	addresses := a.Brokers
 	all := Reasons(addresses, failed)
-	var none *NoController
+	var none *failure.NoController
 	switch credentials := credentialsFailure(addresses, failed); {
-	case errors.Is(errors.Join(failed...), ErrOnZooKeeper):
-		return ErrOnZooKeeper
+	case errors.Is(errors.Join(failed...), failure.ErrOnZooKeeper):
+		return failure.ErrOnZooKeeper
 	case !controllers && errors.As(errors.Join(failed...), &none):
 		return none
 	case !controllers && slices.ContainsFunc(failed, func(err error) bool { return errcode.CodeOf(err) == errcode.ClusterAuthorizationFailed }):
-		return failure.FromBroker(kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster", errors.Join(failed...))
+		return brokererror.FromBroker(kerr.ClusterAuthorizationFailed, "describing the quorum requires the DESCRIBE permission on the cluster",
+			errors.Join(failed...))
 	case !controllers:
 		return UnreachableError(addresses, failed)
 	case errors.As(errors.Join(failed...), &none):
@@ -103,9 +107,6 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 		all, advice.Errorf(advice.CorrectControllers, "check the addresses"))
 }
 
-// ErrOnZooKeeper is returned for quorum requests to brokers in ZooKeeper mode.
-var ErrOnZooKeeper = advice.Errorf(advice.ConfigureControllers, "the brokers run in ZooKeeper mode and do not know the controllers")
-
 // withoutQuorum reports whether a broker responds but does not serve DescribeQuorum.
 func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
 	req := kmsg.NewPtrApiVersionsRequest()
@@ -113,33 +114,6 @@ func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
 	served, err := Send[*kmsg.ApiVersionsResponse](ctx, address, ResponseTimeout, req, more...)
 	return err == nil && len(served.ApiKeys) > 0 &&
 		!slices.ContainsFunc(served.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == int16(kmsg.DescribeQuorum) })
-}
-
-// NoController is the error returned if a node responds but no controller is active.
-type NoController struct {
-	// Said is the node's explanation. It may be empty.
-	Said string
-	// Isolated and Connected are set if only the broker at Isolated reaches no controller, and the one at Connected does.
-	Isolated, Connected string
-}
-
-func (e *NoController) Error() string {
-	if e.Connected != "" {
-		return fmt.Sprintf("the broker at %s cannot reach the active controller, but the broker at %s can: connect to that broker instead", e.Isolated, e.Connected)
-	}
-	text := "no controller is active"
-	if e.Said != "" {
-		text += " (" + e.Said + ")"
-	}
-	return text + ", and this operation requires one; a change that was already sent may still take effect; brokers keep serving clients"
-}
-
-// Advice suggests checking the controllers directly, or using another broker.
-func (e *NoController) Advice() advice.Advice {
-	if e.Connected != "" {
-		return advice.Advice{Step: advice.NameBrokers}
-	}
-	return advice.Advice{Step: advice.ShowControllers}
 }
 
 // QuorumFrom describes the quorum through the broker at address. If controllers is set, address is a controller, and QuorumFrom looks up the active
@@ -163,7 +137,7 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if controllers {
 		active, ok := AddressesOf(found)[kafka.NodeID(found.ControllerID)]
 		if !ok {
-			return nil, nil, &NoController{}
+			return nil, nil, &failure.NoController{}
 		}
 		address, node = active, NewNode(active, more...)
 		defer node.Close()
@@ -181,7 +155,7 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if err != nil && ctx.Err() == nil {
 		err = notActive(resp, err, controllers, address)
 		if !controllers && withoutQuorum(ctx, address, more...) {
-			err = ErrOnZooKeeper
+			err = failure.ErrOnZooKeeper
 		}
 	}
 	if err != nil {
@@ -196,14 +170,16 @@ func notActive(resp *kmsg.DescribeQuorumResponse, err error, controllers bool, a
 	code := errcode.CodeOf(err)
 	switch {
 	case code == errcode.NotController, code == errcode.NotLeaderOrFollower: // it was active but has lost its majority
-		return &NoController{}
+		return &failure.NoController{}
 	case controllers && code == errcode.UnknownServerError:
-		return &NoController{Said: fmt.Sprintf("it reports the controller at %s as active, but the request to that controller failed: %s", address, Reason(err))}
+		return &failure.NoController{
+			Said: fmt.Sprintf("it reports the controller at %s as active, but the request to that controller failed: %s", address, Reason(err)),
+		}
 	case !controllers && code == errcode.RequestTimedOut && resp.ErrorMessage != nil:
 		_, cause, _ := strings.Cut(*resp.ErrorMessage, "no controller is active: ")
-		return &NoController{Said: cause}
+		return &failure.NoController{Said: cause}
 	case !controllers && (timedOut(err) || code == errcode.RequestTimedOut):
-		return &NoController{}
+		return &failure.NoController{}
 	}
 	return err
 }

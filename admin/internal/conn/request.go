@@ -14,9 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 
-	"kvorum/admin/internal/advice"
-	"kvorum/admin/internal/failure"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -121,7 +123,7 @@ func UnreachableError(addresses []string, failed []error) error {
 	switch {
 	case slices.ContainsFunc(failed, isAuthenticationError):
 		message := fmt.Sprintf("authentication failed at %s: check the username, password and SASL mechanism", all)
-		return failure.FromBroker(kerr.SaslAuthenticationFailed, message, errors.Join(failed...))
+		return brokererror.FromBroker(kerr.SaslAuthenticationFailed, message, errors.Join(failed...))
 	case slices.ContainsFunc(failed, silent):
 		return advice.Errorf(advice.ShowControllers,
 			"no broker is reachable at %s: check the addresses and that a broker is running; a broker that is starting may be waiting for an active controller", all)
@@ -149,7 +151,7 @@ func unexplained(err error) bool {
 // Reason returns a short explanation of a failed request to one node.
 func Reason(err error) string {
 	var unknown *net.DNSError
-	var none *NoController
+	var none *failure.NoController
 	var closed *kgo.ErrFirstReadEOF
 	switch {
 	case isCredentialError(err):
@@ -215,3 +217,16 @@ func OrEmpty(s *string) string {
 
 // NodeConcurrency limits the number of nodes that are queried concurrently.
 const NodeConcurrency = 16
+
+// EachBroker calls do for every broker, with limited concurrency.
+func EachBroker[B any](brokers []B, do func(int, *B)) {
+	var group errgroup.Group
+	group.SetLimit(NodeConcurrency)
+	for i := range brokers {
+		group.Go(func() error {
+			do(i, &brokers[i])
+			return nil
+		})
+	}
+	_ = group.Wait() // the goroutines return no errors
+}

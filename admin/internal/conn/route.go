@@ -8,8 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/internal/advice"
-	"kvorum/admin/internal/failure"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
+	"kvorum/admin/internal/brokererror"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -25,7 +26,7 @@ func (a Access) toControllers(quorum *kmsg.DescribeQuorumResponse, err error) (A
 				direct.Brokers = append(direct.Brokers, kafka.HostPort(n.Listeners[0].Host, n.Listeners[0].Port))
 			}
 		}
-	} else if !errors.Is(err, ErrOnZooKeeper) || len(a.Controllers) == 0 {
+	} else if !errors.Is(err, failure.ErrOnZooKeeper) || len(a.Controllers) == 0 {
 		return direct, err
 	}
 	if len(direct.Brokers) == 0 {
@@ -58,7 +59,7 @@ func (a Access) Route(ctx context.Context, key protocol.Key) (Access, error) {
 			a.Brokers = slices.Concat([]string{address}, slices.DeleteFunc(slices.Clone(a.Brokers), func(b string) bool { return b == address }))
 			return a, nil
 		} else if rejected {
-			notForwarded = failure.FromBroker(kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, "+
+			notForwarded = brokererror.FromBroker(kerr.ClusterAuthorizationFailed, "reading the metadata log through a broker requires a super user, "+
 				"or an ACL that allows CLUSTER_ACTION on the cluster", errcode.ClusterAuthorizationFailed.Err())
 		}
 	}

@@ -10,17 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/security"
 	"kvorum/security/mskiam"
 )
 
 // denyWrites returns the ACLs that deny all principals to write to the topics.
-func denyWrites(topics ...string) []admin.ACL {
-	acls := make([]admin.ACL, len(topics))
+func denyWrites(topics ...string) []security.ACL {
+	acls := make([]security.ACL, len(topics))
 	for i, topic := range topics {
-		acls[i] = admin.ACL{
-			ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral},
+		acls[i] = security.ACL{
+			ACLResource: security.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: topic, Pattern: kmsg.ACLResourcePatternTypeLiteral},
 			Principal:   "User:*", Host: "*", Operation: kmsg.ACLOperationWrite, Permission: kmsg.ACLPermissionTypeDeny,
 		}
 	}
@@ -40,25 +41,27 @@ type denial struct {
 var errMayNotDeny = errors.New("deny writes at the source: the command's principal at the source needs ALTER on the cluster")
 
 // CheckDenial checks that writes to the topics can be denied at the source, and returns the warnings that a promotion would. It changes nothing.
-func CheckDenial(ctx context.Context, source *admin.Cluster, topics []string) (warnings []string, _ error) {
+//
+// Unstable: CheckDenial is exported only for kvorum's own packages.
+func CheckDenial(ctx context.Context, source connection.Cluster, topics []string) (warnings []string, _ error) {
 	var d denial
 	if err := d.plan(ctx, source, topics); err != nil || len(d.created) == 0 {
 		return nil, err
 	}
-	if allowed, err := source.May(ctx, kmsg.ACLOperationAlter); err == nil && !allowed { // Older brokers cannot tell.
+	if allowed, err := security.May(ctx, source, kmsg.ACLOperationAlter); err == nil && !allowed { // Older brokers cannot tell.
 		return nil, errMayNotDeny
 	}
 	return d.warnings, nil
 }
 
-func (d *denial) plan(ctx context.Context, source *admin.Cluster, topics []string) error {
+func (d *denial) plan(ctx context.Context, source connection.Cluster, topics []string) error {
 	if len(topics) == 0 {
 		return nil
 	}
 	if _, iam := conn.Of(source).Access.Security.SASL().(*mskiam.Mechanism); iam {
 		return errors.New("deny writes at the source: ACLs do not apply to IAM identities; remove kafka-cluster:WriteData from the producers' policies instead")
 	}
-	existing, err := source.ACLs(ctx, admin.ACL{ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeTopic}})
+	existing, err := security.ACLs(ctx, source, security.ACL{ACLResource: security.ACLResource{Type: kmsg.ACLResourceTypeTopic}})
 	if err != nil {
 		return fmt.Errorf("deny writes at the source: %w", err)
 	}
@@ -71,12 +74,12 @@ func (d *denial) plan(ctx context.Context, source *admin.Cluster, topics []strin
 	return nil
 }
 
-func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []string) error {
+func (d *denial) create(ctx context.Context, source connection.Cluster, topics []string) error {
 	if err := d.plan(ctx, source, topics); err != nil {
 		return err
 	}
 	for some := range slices.Chunk(d.created, aclsPerRequest) {
-		switch err := source.CreateACLs(ctx, denyWrites(some...)); {
+		switch err := security.CreateACLs(ctx, source, denyWrites(some...)); {
 		case errors.Is(err, kerr.ClusterAuthorizationFailed): // The response repeats a long message for each ACL.
 			return errMayNotDeny
 		case err != nil:
@@ -87,8 +90,8 @@ func (d *denial) create(ctx context.Context, source *admin.Cluster, topics []str
 }
 
 // hasACL reports whether any of the topic ACLs applies to a topic.
-func hasACL(acls []admin.ACL, topic string) bool {
-	return slices.ContainsFunc(acls, func(a admin.ACL) bool {
+func hasACL(acls []security.ACL, topic string) bool {
+	return slices.ContainsFunc(acls, func(a security.ACL) bool {
 		if a.Pattern == kmsg.ACLResourcePatternTypePrefixed {
 			return strings.HasPrefix(topic, a.Name)
 		}
@@ -97,7 +100,7 @@ func hasACL(acls []admin.ACL, topic string) bool {
 }
 
 // undo deletes the ACLs that create has added. It also runs after an interrupt, because the source's producers would otherwise stay blocked.
-func (d *denial) undo(ctx context.Context, source *admin.Cluster) error {
+func (d *denial) undo(ctx context.Context, source connection.Cluster) error {
 	if len(d.created) == 0 {
 		return nil
 	}
@@ -114,17 +117,17 @@ func (d *denial) undo(ctx context.Context, source *admin.Cluster) error {
 }
 
 // allowWrites deletes the ACLs that deny writes to the topics.
-func allowWrites(ctx context.Context, c *admin.Cluster, topics []string) error {
+func allowWrites(ctx context.Context, c connection.Cluster, topics []string) error {
 	var failed error
 	for some := range slices.Chunk(topics, aclsPerRequest) {
-		_, err := c.DeleteACLs(ctx, denyWrites(some...))
+		_, err := security.DeleteACLs(ctx, c, denyWrites(some...))
 		failed = errors.Join(failed, err)
 	}
 	return failed
 }
 
 // deniedTopics returns the topics that have the ACL of denyWrites.
-func deniedTopics(ctx context.Context, c *admin.Cluster, topics []string) ([]string, error) {
-	existing, err := c.ACLs(ctx, denyWrites("")[0])
+func deniedTopics(ctx context.Context, c connection.Cluster, topics []string) ([]string, error) {
+	existing, err := security.ACLs(ctx, c, denyWrites("")[0])
 	return slices.DeleteFunc(slices.Clone(topics), func(t string) bool { return !slices.Contains(existing, denyWrites(t)[0]) }), err
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/mirrors"
 )
@@ -63,7 +63,7 @@ func (r *Result) compareWith(checked *mirrors.Mirror) {
 }
 
 // readSourceEnds finds the records that reached the source after the checks. The promotion has happened by now, so a failure is only a warning.
-func (r *Result) readSourceEnds(ctx context.Context, source *admin.Cluster) {
+func (r *Result) readSourceEnds(ctx context.Context, source connection.Cluster) {
 	var sealed kadm.TopicsSet
 	for _, p := range r.Partitions {
 		if p.Stop != nil {
@@ -80,7 +80,7 @@ func (r *Result) readSourceEnds(ctx context.Context, source *admin.Cluster) {
 		maps.DeleteFunc(sealed, func(topic string, _ map[int32]struct{}) bool {
 			return errors.Is(m.Topics[topic].Err, kerr.UnknownTopicOrPartition)
 		})
-		ends, err = offsets.List(ctx, conn.Of(source), sealed, offsets.LatestTimestamp)
+		ends, err = rawoffsets.List(ctx, conn.Of(source), sealed, rawoffsets.LatestTimestamp)
 	}
 	if err != nil {
 		r.Warnings = append(r.Warnings, "cannot check the source for records beyond the stop points: "+err.Error())

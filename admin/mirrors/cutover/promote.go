@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/clock"
 	"kvorum/protocol/mirror"
@@ -53,7 +54,7 @@ func (p *Promotion) started(m *mirrors.Mirror, pending []mirrors.Topic) bool {
 
 // Check makes the checks of a promotion once, which takes the quiet period. It copies the group offsets, as the mirror does periodically, and changes
 // nothing else. It requires ALTER on the cluster.
-func Check(ctx context.Context, c *admin.Cluster, p Promotion) (*Readiness, error) {
+func Check(ctx context.Context, c connection.Cluster, p Promotion) (*Readiness, error) {
 	checker := checker{c: c, p: &p, quiet: quietPeriod}
 	_, readiness, err := checker.check(ctx)
 	return readiness, err
@@ -61,7 +62,7 @@ func Check(ctx context.Context, c *admin.Cluster, p Promotion) (*Readiness, erro
 
 // checker repeats the checks of a promotion. The end offsets of one check are the baseline of the next check.
 type checker struct {
-	c       *admin.Cluster
+	c       connection.Cluster
 	p       *Promotion
 	quiet   time.Duration
 	earlier *mirror.SyncResult
@@ -112,7 +113,7 @@ func (k *checker) check(ctx context.Context) (*mirrors.Mirror, *Readiness, error
 // Promote waits until the topics can be promoted without loss, seals them, and waits until they accept writes. If the checks do not pass in time, the
 // error is a *NotReadyError, and the ACLs that this call has created are deleted. The result is never nil, and shows what remains changed after an error.
 // After a success, the caller must call the result's CheckWritable and CheckLossless.
-func Promote(ctx context.Context, c *admin.Cluster, p Promotion) (*Result, error) {
+func Promote(ctx context.Context, c connection.Cluster, p Promotion) (*Result, error) {
 	result := newResult(p.Mirror)
 	m, err := current(ctx, c, p.Mirror, p.Timeout)
 	if err != nil {
@@ -157,7 +158,7 @@ func Promote(ctx context.Context, c *admin.Cluster, p Promotion) (*Result, error
 
 // start repeats the checks until they pass, and then asks the controller to seal the topics. checked is the description that has passed the checks.
 // It is nil only if the sealing has certainly not started.
-func (p *Promotion) start(ctx context.Context, c *admin.Cluster, result *Result) (checked *mirrors.Mirror, _ error) {
+func (p *Promotion) start(ctx context.Context, c connection.Cluster, result *Result) (checked *mirrors.Mirror, _ error) {
 	checker := checker{c: c, p: p, quiet: quietPeriod}
 	done, err := poll(ctx, p.Timeout, func(ctx context.Context) (bool, error) {
 		m, readiness, err := checker.check(ctx)

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
@@ -51,6 +51,8 @@ func Recopies(topics []mirrors.Topic, ids []int32) (ranges []Range, _ error) {
 }
 
 // Except returns the ranges whose partitions are not among others.
+//
+// Unstable: Except is exported only for kvorum's own packages.
 func Except(ranges, others []Range) []Range {
 	excluded := indexRanges(others)
 	return slices.DeleteFunc(slices.Clone(ranges), func(r Range) bool { _, found := excluded[r.name()]; return found })
@@ -82,7 +84,7 @@ func Suspects(topics []mirrors.Topic) (ranges []Range) {
 }
 
 // AcceptKeys removes the suspicions that Suspects has returned. If dryRun is set, it only validates the change.
-func AcceptKeys(ctx context.Context, c *admin.Cluster, name string, suspects []Range, dryRun bool) error {
+func AcceptKeys(ctx context.Context, c connection.Cluster, name string, suspects []Range, dryRun bool) error {
 	ends := slices.Clone(suspects)
 	for i := range ends {
 		ends[i].StartOffset = ends[i].EndOffset
@@ -93,6 +95,8 @@ func AcceptKeys(ctx context.Context, c *admin.Cluster, name string, suspects []R
 }
 
 // FailoverWarnings describes the partitions that are suspect or are being copied again, because a failover ends their repair.
+//
+// Unstable: FailoverWarnings is exported only for kvorum's own packages.
 func FailoverWarnings(topics []mirrors.Topic) (warnings []string) {
 	for _, t := range topics {
 		for _, p := range t.Partitions {
@@ -113,7 +117,7 @@ func FailoverWarnings(topics []mirrors.Topic) (warnings []string) {
 }
 
 // abandonRepairs adds the warnings of a failover, and lowers the group offsets in the partitions that were being copied again.
-func (r *Result) abandonRepairs(ctx context.Context, c *admin.Cluster) {
+func (r *Result) abandonRepairs(ctx context.Context, c connection.Cluster) {
 	r.Warnings = append(r.Warnings, FailoverWarnings(r.statuses)...)
 	var uncopied []Range
 	for _, t := range r.statuses {
@@ -137,7 +141,7 @@ func lowerUncopied(ctx context.Context, c *conn.Cluster, uncopied []Range) error
 	for _, r := range uncopied {
 		partitions.Add(r.Topic, int32(r.Partition))
 	}
-	ends, err := offsets.List(ctx, c, partitions, offsets.LatestTimestamp)
+	ends, err := rawoffsets.List(ctx, c, partitions, rawoffsets.LatestTimestamp)
 	if err != nil {
 		return err
 	}

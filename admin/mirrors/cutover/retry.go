@@ -1,6 +1,7 @@
-// Package cutover runs the procedures that take several steps on a mirror: promotion, failover, truncation and reversal. A procedure stores no progress
-// of its own. It derives the next step from the state of the clusters, so it can be repeated after any interruption. Unlike admin, this package can
-// change in any release.
+// Package cutover runs the procedures that take several steps on a mirror. Call [Promote] to make mirror topics writable while the source is available,
+// and [Failover] if it is not. [Truncate] removes diverged records, and [Reversal] mirrors in the opposite direction.
+//
+// A procedure stores no progress of its own. It derives the next step from the state of the clusters, so you can repeat it after any interruption.
 package cutover
 
 import (
@@ -10,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/clock"
 	"kvorum/protocol/errcode"
@@ -74,7 +75,7 @@ func poll(parent context.Context, timeout time.Duration, attempt func(context.Co
 
 // await polls a mirror until done returns true or the timeout expires. It returns the last description, and fails only if there is none, the caller
 // has canceled ctx, or the error is permanent.
-func await(ctx context.Context, c *admin.Cluster, name string, timeout time.Duration, done func(*mirrors.Mirror) bool) (last *mirrors.Mirror, _ error) {
+func await(ctx context.Context, c connection.Cluster, name string, timeout time.Duration, done func(*mirrors.Mirror) bool) (last *mirrors.Mirror, _ error) {
 	_, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
 		m, err := mirrors.Get(ctx, c, name)
 		if err != nil {
@@ -90,6 +91,6 @@ func await(ctx context.Context, c *admin.Cluster, name string, timeout time.Dura
 }
 
 // current describes a mirror, and retries until the timeout.
-func current(ctx context.Context, c *admin.Cluster, name string, timeout time.Duration) (*mirrors.Mirror, error) {
+func current(ctx context.Context, c connection.Cluster, name string, timeout time.Duration) (*mirrors.Mirror, error) {
 	return await(ctx, c, name, timeout, func(*mirrors.Mirror) bool { return true })
 }

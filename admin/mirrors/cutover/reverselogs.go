@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/mirrors"
 	"kvorum/admin/mirrors/verify"
 	"kvorum/internal/kafka"
@@ -22,7 +22,7 @@ func (r *Reversal) standbyLogs(ctx context.Context, plan *ReversePlan, m *mirror
 		return nil, nil
 	}
 	names := plan.unfetched.Names()
-	bounds, err := offsets.ListBounds(ctx, conn.Of(r.Standby), false, names...)
+	bounds, err := rawoffsets.ListBounds(ctx, conn.Of(r.Standby), false, names...)
 	if err != nil {
 		return nil, fmt.Errorf("the old source: %w", err)
 	}
@@ -122,7 +122,7 @@ func (r *Reversal) retained(ctx context.Context, logs []Range) (ranges []Range, 
 	for _, l := range logs {
 		partitions.Add(l.Topic, int32(l.Partition))
 	}
-	starts, err := offsets.List(ctx, conn.Of(r.Primary), partitions, offsets.EarliestTimestamp)
+	starts, err := rawoffsets.List(ctx, conn.Of(r.Primary), partitions, rawoffsets.EarliestTimestamp)
 	if err != nil {
 		return nil, fmt.Errorf("list the log start offsets: %w", err)
 	}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -51,7 +51,7 @@ func newResult(name string) *Result {
 
 // Failover makes topics writable without contacting the source. names is empty to fail over the whole mirror. If some partitions are not sealed within
 // the timeout, the result shows them, and their leaders continue on their own.
-func Failover(ctx context.Context, c *admin.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
+func Failover(ctx context.Context, c connection.Cluster, name string, names []string, timeout time.Duration, progress Progress) (*Result, error) {
 	done, err := poll(ctx, timeout, func(ctx context.Context) (bool, error) {
 		// Only the controller validates the names. Brokers do not describe an entry that they cannot decode, and a failover is the remedy for it.
 		err := mirrors.Alter(ctx, c, mirror.Change{Action: mirror.Failover, Mirror: name, Topics: names})
@@ -68,7 +68,7 @@ func Failover(ctx context.Context, c *admin.Cluster, name string, names []string
 }
 
 // awaitSealing waits until all brokers that respond have promoted the topics, and records the stop points.
-func (r *Result) awaitSealing(ctx context.Context, c *admin.Cluster, names []string, timeout time.Duration, progress Progress) error {
+func (r *Result) awaitSealing(ctx context.Context, c connection.Cluster, names []string, timeout time.Duration, progress Progress) error {
 	var failed error
 	_, err := await(ctx, c, r.Mirror, timeout, func(m *mirrors.Mirror) bool {
 		var topics []mirrors.Topic

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
@@ -72,7 +72,7 @@ func Gaps(topics []mirrors.Topic) []Range {
 const maxInstructions = 5000
 
 // instruct sends a Resume with the cuts of the ranges, which fill assigns to a field. It limits the size of each request.
-func instruct(ctx context.Context, c *admin.Cluster, name string, ranges []Range, fill func(*mirror.Change, []mirror.PartitionOffset)) error {
+func instruct(ctx context.Context, c connection.Cluster, name string, ranges []Range, fill func(*mirror.Change, []mirror.PartitionOffset)) error {
 	for some := range slices.Chunk(ranges, maxInstructions) {
 		change, starts := mirror.Change{Action: mirror.Resume, Mirror: name}, make([]mirror.PartitionOffset, len(some))
 		for i, r := range some {
@@ -89,7 +89,7 @@ func instruct(ctx context.Context, c *admin.Cluster, name string, ranges []Range
 }
 
 // AcceptGaps lets the leaders skip the ranges that Gaps has returned. If dryRun is set, it only validates the change.
-func AcceptGaps(ctx context.Context, c *admin.Cluster, name string, gaps []Range, dryRun bool) error {
+func AcceptGaps(ctx context.Context, c connection.Cluster, name string, gaps []Range, dryRun bool) error {
 	return instruct(ctx, c, name, gaps, func(change *mirror.Change, at []mirror.PartitionOffset) {
 		change.AcceptGaps, change.ValidateOnly = at, dryRun
 	})
@@ -109,12 +109,12 @@ type LoweredOffset struct {
 // Truncate sets aside and removes the ranges from Diverged or Recopies. It lowers the committed offsets that lie beyond a truncation, because their
 // groups would skip the records that replace the removed records. It truncates nothing if it cannot lower an offset. If dryRun is set, it only
 // validates the change and lists those offsets.
-func Truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
+func Truncate(ctx context.Context, c connection.Cluster, name string, diverged []Range, dryRun bool) ([]LoweredOffset, error) {
 	return truncate(ctx, c, name, diverged, false, dryRun)
 }
 
 // truncate implements Truncate. If whole is set, it resumes the whole mirror instead of only the truncated topics.
-func truncate(ctx context.Context, c *admin.Cluster, name string, diverged []Range, whole, dryRun bool) ([]LoweredOffset, error) {
+func truncate(ctx context.Context, c connection.Cluster, name string, diverged []Range, whole, dryRun bool) ([]LoweredOffset, error) {
 	if len(diverged) == 0 {
 		return nil, nil
 	}

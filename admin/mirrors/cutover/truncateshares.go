@@ -7,8 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"kvorum/admin/groups"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/groups"
+	"kvorum/admin/internal/rawgroups"
 	"kvorum/internal/kafka"
 )
 
@@ -39,7 +40,7 @@ func lowerShareOffsets(ctx context.Context, c *conn.Cluster, listed kadm.ListedG
 }
 
 func planShareSeeks(ctx context.Context, c *conn.Cluster, group string, truncated []Range) (seeks []groups.Seek, _ error) {
-	starts, err := groups.ShareOffsets(ctx, c, group)
+	starts, err := rawgroups.ShareOffsets(ctx, c, group)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -40,9 +40,9 @@ type replica struct {
 // offset implements partitionLog.
 func (r *replica) offset(ctx context.Context, b bound) (found kafka.Offset, _ error) {
 	req, partition := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Partition, partition.Timestamp, req.IsolationLevel = r.partition, offsets.LatestTimestamp, isolationLevel(b == lastStable)
+	partition.Partition, partition.Timestamp, req.IsolationLevel = r.partition, rawoffsets.LatestTimestamp, isolationLevel(b == lastStable)
 	if b == logStart {
-		partition.Timestamp = offsets.EarliestTimestamp
+		partition.Timestamp = rawoffsets.EarliestTimestamp
 	}
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
 	err := r.retry(ctx, func(ctx context.Context, leader kmsg.Requestor) error {

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/groups"
+	"kvorum/admin/internal/rawgroups"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
@@ -20,6 +20,8 @@ import (
 )
 
 // Coverage describes what the destination lacks apart from records.
+//
+// Unstable: Coverage is exported only for kvorum's own packages.
 type Coverage struct {
 	// MissingTopics lists the source topics that the pattern selects and the mirror could not create.
 	MissingTopics []string `json:"missing_topics,omitempty"`
@@ -60,7 +62,7 @@ type groupOffsets map[kafka.TopicPartition]kafka.Offset
 
 // AddPromoted compares the offsets of the selected groups in the partitions that have a stop point, which the coordinator no longer reads. A group may be
 // further ahead at the destination, because it continues there.
-func (c *Coverage) AddPromoted(ctx context.Context, destination, source *admin.Cluster, m *mirrors.Mirror) error {
+func (c *Coverage) AddPromoted(ctx context.Context, destination, source connection.Cluster, m *mirrors.Mirror) error {
 	stops := groupOffsets{}
 	for _, t := range m.TopicStatuses {
 		for _, p := range t.Partitions {
@@ -135,8 +137,8 @@ func fetchOffsets(ctx context.Context, c *conn.Cluster, g kadm.ListedGroup, stop
 		}
 	}
 	if g.ProtocolType == "share" {
-		var starts []groups.ShareOffset
-		starts, failure = groups.ShareOffsets(ctx, c, g.Group)
+		var starts []rawgroups.ShareOffset
+		starts, failure = rawgroups.ShareOffsets(ctx, c, g.Group)
 		for _, o := range starts {
 			add(o.Topic, o.Partition, o.StartOffset, o.Err)
 		}

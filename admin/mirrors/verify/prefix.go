@@ -8,13 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
-	"kvorum/admin/internal/offsets"
+	"kvorum/admin/connection"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
 )
 
 // Prefix is the beginning of a destination's log, which had the source's records before retention and compaction ran on both sides.
+//
+// Unstable: Prefix is exported only for kvorum's own packages.
 type Prefix struct {
 	Topic     *mirrors.Topic
 	Partition kafka.PartitionID
@@ -29,7 +31,9 @@ type Prefix struct {
 
 // Prefixes checks that mirroring from the end of each prefix gives the destination the source's content. It reads only the partitions in which the
 // destination has deleted more than the source, and the partitions whose keys may differ. The results have the order of the prefixes.
-func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes []Prefix, progress func(Progress)) ([]Partition, error) {
+//
+// Unstable: Prefixes is exported only for kvorum's own packages.
+func Prefixes(ctx context.Context, destination, source connection.Cluster, prefixes []Prefix, progress func(Progress)) ([]Partition, error) {
 	if len(prefixes) == 0 {
 		return nil, nil
 	}
@@ -63,7 +67,7 @@ func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes 
 			return nil
 		}
 		if c.source.deletes && c.source.retentionMs >= 0 { // Usually the records have expired, which ListOffsets shows without READ on the topic.
-			retained, err := offsets.ListAt(ctx, from.cluster, map[string]map[int32]int64{topic: {id: max(0, c.now().UnixMilli()-c.source.retentionMs)}})
+			retained, err := rawoffsets.ListAt(ctx, from.cluster, map[string]map[int32]int64{topic: {id: max(0, c.now().UnixMilli()-c.source.retentionMs)}})
 			if first, found := retained[topic][id]; err == nil && found && (first < 0 || first >= start) {
 				return nil
 			}
@@ -72,11 +76,11 @@ func Prefixes(ctx context.Context, destination, source *admin.Cluster, prefixes 
 	})
 }
 
-func describeWithBounds(ctx context.Context, c *admin.Cluster, topics []string) (*side, offsets.Bounds, error) {
+func describeWithBounds(ctx context.Context, c connection.Cluster, topics []string) (*side, rawoffsets.Bounds, error) {
 	s, err := describe(ctx, c, topics)
 	if err != nil {
-		return nil, offsets.Bounds{}, err
+		return nil, rawoffsets.Bounds{}, err
 	}
-	bounds, err := offsets.ListBounds(ctx, s.cluster, false, topics...)
+	bounds, err := rawoffsets.ListBounds(ctx, s.cluster, false, topics...)
 	return s, bounds, err
 }

@@ -1,5 +1,5 @@
-// Package verify compares mirror topics with their source, by offset and checksum, and compacted topics also by the latest value of each key. It reads
-// both clusters as a consumer, so it does not rely on the brokers' own account. Unlike admin, this package can change in any release.
+// Package verify compares mirror topics with their source, by offset and checksum, and compacted topics also by the latest value of each key. Call [Run]
+// with a connection to each cluster. It reads both clusters as a consumer, so it does not rely on the status that the brokers report.
 package verify
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/admin"
+	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
@@ -90,7 +90,7 @@ type side struct {
 	configs map[string]map[string]string
 }
 
-func describe(ctx context.Context, c *admin.Cluster, topics []string) (*side, error) {
+func describe(ctx context.Context, c connection.Cluster, topics []string) (*side, error) {
 	s := &side{cluster: conn.Of(c), configs: map[string]map[string]string{}}
 	m, err := s.cluster.Metadata(ctx, topics...)
 	if err != nil {
@@ -130,7 +130,7 @@ func (p *Partition) comparison(from, to *side, t *mirrors.Topic) *comparison {
 
 // Run compares the topics up to their high watermarks, or up to their stop points. It requires READ on the topics in both clusters. A partition that
 // cannot be read has an Error in its result. progress is called by one goroutine at a time.
-func Run(ctx context.Context, destination, source *admin.Cluster, topics []mirrors.Topic, progress func(Progress)) ([]Partition, error) {
+func Run(ctx context.Context, destination, source connection.Cluster, topics []mirrors.Topic, progress func(Progress)) ([]Partition, error) {
 	if len(topics) == 0 {
 		return []Partition{}, nil
 	}

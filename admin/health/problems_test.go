@@ -1,0 +1,98 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"kvorum/admin/cluster"
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/conntest"
+	"kvorum/config"
+	"kvorum/internal/problem"
+	"kvorum/listener"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+)
+
+// reportingBroker starts a listener that responds to DescribeProblems with report. If report is nil the listener does
+// not know the request, like Apache Kafka and earlier releases.
+func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery) ([]problem.Problem, error)) cluster.BrokerInfo {
+	t.Helper()
+	h := protocol.NewHandlers[listener.Handler](protocol.Broker)
+	if report != nil {
+		h.Bind(protocol.KeyDescribeProblems, func(_ context.Context, r *listener.Request) (listener.Response, error) {
+			q, err := protocol.ReadProblemsQuery(r.Request)
+			if err != nil {
+				t.Error(err)
+			}
+			problems, err := report(q)
+			if err != nil {
+				return listener.Reply(protocol.Failure(r.Request, err)), nil
+			}
+			return listener.Reply(protocol.ProblemsResponse(r.Request, problems)), nil
+		})
+	}
+	at, err := config.ParseEndpoint(conntest.Serve(t, h))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cluster.BrokerInfo{ID: id, Host: at.Host, Port: int32(at.Port), State: cluster.BrokerUp}
+}
+
+func TestHealthCollectsAndMergesProblems(t *testing.T) {
+	setAside := func(partition string) problem.Problem {
+		return problem.Problem{Kind: problem.RecordsSetAside, Warning: true, Summary: "set aside", Partitions: []string{partition}}
+	}
+	storage := problem.Problem{Kind: problem.ControllerStorageLost, Summary: "storage lost"}
+	brokers := []cluster.BrokerInfo{
+		reportingBroker(t, 1, nil),
+		reportingBroker(t, 2, func(protocol.ProblemsQuery) ([]problem.Problem, error) {
+			return nil, errcode.New(errcode.InvalidRequest, "broken")
+		}),
+		reportingBroker(t, 3, func(q protocol.ProblemsQuery) ([]problem.Problem, error) {
+			if q.ActiveController {
+				return []problem.Problem{storage, {Kind: "from-a-later-release", Summary: "new"}}, nil
+			}
+			return []problem.Problem{setAside("orders-0")}, nil
+		}),
+		reportingBroker(t, 4, func(protocol.ProblemsQuery) ([]problem.Problem, error) {
+			return []problem.Problem{setAside("orders-1"), storage}, nil
+		}),
+	}
+	c, h := &conn.Cluster{Access: conn.Access{Timeout: time.Minute}}, &Report{}
+	h.addReports(collectProblems(t.Context(), c, brokers, nil, &quorumView{leader: 4, reportsProblems: true}))
+	var got []string
+	for _, f := range slices.Concat(h.Findings, []Finding{{Of: "warnings"}}, h.Warnings) {
+		got = append(got, fmt.Sprintf("%s: %s %v %v", f.Of, f.Problem, f.Partitions, f.ReportedBy))
+	}
+	want := []string{
+		"broker: broker 2 did not report its problems (broken) [] []",
+		"controllers: storage lost [] [4]",
+		"broker: new [] [4]",
+		"warnings:  [] []",
+		"broker: set aside [orders-0 orders-1] [3 4]",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+func TestUnreachableActiveControllerIsAFindingOnlyIfItKnowsTheRequest(t *testing.T) {
+	broker := reportingBroker(t, 1, func(q protocol.ProblemsQuery) ([]problem.Problem, error) {
+		if q.ActiveController {
+			return nil, errcode.New(errcode.RequestTimedOut, "not forwarded")
+		}
+		return nil, nil
+	})
+	for _, knows := range []bool{false, true} {
+		c, h := &conn.Cluster{Access: conn.Access{Timeout: time.Minute}}, &Report{}
+		h.addReports(collectProblems(t.Context(), c, []cluster.BrokerInfo{broker}, nil, &quorumView{leader: 9, reportsProblems: knows}))
+		if found := len(h.Findings) == 1 && strings.HasPrefix(h.Findings[0].Problem, "controller 9 did not report"); found != knows {
+			t.Errorf("the controller knows the request: %t; findings: %+v", knows, h.Findings)
+		}
+	}
+}

@@ -1,0 +1,65 @@
+// Package rawgroups sends group requests and returns the results as franz-go decodes them. Package groups interprets them, and package kafkatools
+// passes them on unchanged.
+package rawgroups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/internal/kafka"
+)
+
+// ErrLookupDenied is the error of groups.Delete for a group that the principal may not even describe.
+var ErrLookupDenied = fmt.Errorf("find the coordinator: %w", kerr.GroupAuthorizationFailed)
+
+// Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
+func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedGroupLags, error) {
+	type attempt struct {
+		lags kadm.DescribedGroupLags
+		err  error
+	}
+	// Per-group errors can trigger a retry, but do not fail the whole call.
+	last, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (attempt, error) {
+		lags, err := c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
+		all := err
+		for _, l := range lags {
+			all = errors.Join(all, l.Error())
+		}
+		return attempt{lags, err}, all
+	})
+	return last.lags, last.err
+}
+
+// ListReachable lists the groups of all brokers. Unlike groups.List, it does not wait for an unreachable broker, and returns the other brokers' groups with the
+// error.
+func ListReachable(ctx context.Context, c *conn.Cluster) (kadm.ListedGroups, error) {
+	listed, err := conn.Retry(ctx, func() (kadm.ListedGroups, error) { return c.Admin.ListGroups(ctx) })
+	if err == nil {
+		err = c.RequireCoordinators(ctx, kafka.OffsetsTopic)
+	}
+	return listed, err
+}
+
+// OffsetsOf fetches the committed offsets of groups.
+func OffsetsOf(ctx context.Context, c *conn.Cluster, groups ...string) kadm.FetchOffsetsResponses {
+	responses, _ := conn.Retry(ctx, func() (kadm.FetchOffsetsResponses, error) {
+		responses := c.Admin.FetchManyOffsets(ctx, groups...)
+		var all error // joined, so that a permanent error does not hide a retriable one
+		for _, a := range responses {
+			all = errors.Join(all, a.Err)
+		}
+		return responses, all
+	})
+	return responses // each response carries its own error
+}
+
+// FetchOffsets returns the OffsetFetch results for all partitions in which a group has committed offsets.
+func FetchOffsets(ctx context.Context, c *conn.Cluster, group string) (kadm.OffsetResponses, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.OffsetResponses, error) { return c.Admin.FetchOffsets(ctx, group) })
+}
