@@ -42,6 +42,7 @@ var Events = []string{
 	"partition directory removed", "lost log detected", "replica given up", "records lost on every disk", "truncated records set aside",
 	"committed records set aside", "earlier batch deduplicated", "disk stalled", "disk low on space", "follower slowed down", "false accusation",
 	"broker demoted", "fenced as unreachable", "slow follower removed", "acks=1 withheld by a deposed leader",
+	"records restored from the WAL", "WAL checkpointed", "WAL drained", "stopped before a flush",
 }
 
 // BalancerEvents returns the events that a set of runs with the balancer must cover. They include every fault of the other runs during a move.
@@ -67,6 +68,7 @@ var DeletionEvents = []string{
 	"tombstones or markers purged", "follower truncated", "broker lost power", "replica added", "follower restarted at the leader's start",
 	"stale replica rebuilt", "prefix fetched again", "leader resigned for a prefix", "deleted offsets reused after an unclean election",
 	"records expired under a broker's own defaults", "retention suspended", "retention resumed", "reassigned log kept as a stray", "stray removed",
+	"WAL checkpointed", "stopped before a flush",
 }
 
 // TieringEvents lists the events that a set of runs of a tiered partition must cover.

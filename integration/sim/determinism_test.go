@@ -7,7 +7,8 @@ import (
 	"kvorum/internal/testseeds"
 )
 
-// TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced. The three default seeds cover each kind of plan.
+// TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced. The three default seeds cover each kind of plan,
+// and the write-ahead log.
 func TestSameSeedSameRun(t *testing.T) {
 	t.Parallel()
 	first, n := testseeds.Range(t, 3)

@@ -93,6 +93,10 @@ var focus = map[planted.Bug][]fault.Kind{
 	planted.DeleteTruncated:             {fault.FullStop, fault.Isolate},
 	planted.SnapshotLastBatch:           {fault.FullStop, fault.StopBroker},
 	planted.LeakRejectedProducer:        {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.WALSkipSync:                 {fault.LoseAllPower, fault.KillBroker},
+	planted.WALSkipCheckpointFlush:      {fault.LoseAllPower, fault.KillBroker},
+	planted.WALCommitBeforeFlush:        {fault.LoseAllPower, fault.KillBroker},
+	planted.WALSkipRelease:              {fault.LoseAllPower, fault.KillBroker, fault.Isolate, fault.ElectPreferred},
 	planted.KeepLocks:                   {fault.KillBroker, fault.PauseBroker, fault.ElectPreferred, fault.SlowDown},
 }
 
@@ -190,7 +194,7 @@ func TestPlantedBugs(t *testing.T) {
 	defer planted.Set(planted.None)
 	first, n := testseeds.Range(t, 1000)
 	for bug := planted.None + 1; bug < planted.Bugs; bug++ {
-		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs, planted.WALBugs), bug) {
+		if slices.Contains(slices.Concat(planted.RecoveryBugs, planted.ShareBugs, planted.HangBugs), bug) {
 			continue // the simulator does not exercise these; the models in other packages detect them
 		}
 		t.Run(bug.String(), func(t *testing.T) {
@@ -247,6 +251,7 @@ func focusedPlan(bug planted.Bug, seed uint64) fault.Plan {
 	p.Deaths = slices.Contains(proofs, bug) || bug == planted.UnprovenCoordinator
 	p.Flush = slices.Contains(some, fault.LoseAllPower)
 	p.Unbalanced, p.KafkaElections = p.Flush, bug == planted.PrematureUncleanElection
+	p.WAL = slices.Contains(planted.WALBugs, bug)
 	p.Groups = slices.Contains(groupBugs, bug)
 	p.Subscribers = bug == planted.AssignUnrevoked || bug == planted.AssignUnrevokedTasks
 	if bug == planted.RegistrationFirst {

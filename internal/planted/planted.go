@@ -389,7 +389,7 @@ var TieredBugs = []Bug{
 	SkipOtherReplicasPrefix,
 }
 
-// WALBugs lists the bugs in group commit, which the simulation of a whole cluster does not run.
+// WALBugs lists the bugs in group commit, which the simulator runs in plans with a write-ahead log.
 var WALBugs = []Bug{WALSkipSync, WALSkipRelease, WALSkipCheckpointFlush, WALCommitBeforeFlush}
 
 // MirrorBugs lists the bugs in mirroring, which the simulator runs in integration/sim/internal/mirrored.

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/incarnation"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/wal"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -48,6 +49,8 @@ type Broker struct {
 
 	// In-memory state.
 	files     *storage.Files
+	wal       *wal.WAL // nil unless the plan has one
+	pace      walPace
 	replay    *replay.Replayer
 	Replicas  []*Replica // in the order in which the image assigned them
 	epoch     kafka.BrokerEpoch
@@ -127,6 +130,9 @@ func (b *Broker) start() {
 	b.Starts++
 	b.startedAt = b.w.Now
 	b.files = storage.NewFiles(b.fs, 1000)
+	if b.w.Plan.WAL {
+		b.openWAL()
+	}
 	b.Replicas, b.epoch, b.published, b.confirmed = nil, kafka.NoBrokerEpoch, 0, false
 	b.Unconfirmed, b.logsDeferred = false, false
 	for _, s := range b.services {
@@ -202,6 +208,9 @@ func (b *Broker) act() {
 	}
 	if b.fastFailover() {
 		b.monitorFaults()
+	}
+	if b.wal != nil {
+		b.stepWAL()
 	}
 	if b.w.deletions != nil && b.w.Chance(4) {
 		b.stepDeleter()

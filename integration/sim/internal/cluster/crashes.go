@@ -11,6 +11,7 @@ import (
 // kill simulates kill -9, after which the kernel still has everything that was written. If the plan does not set Resume, the next process registers
 // as a new incarnation and reports its previous broker epoch.
 func (b *Broker) kill() {
+	b.noteDurable()
 	b.Up = false
 	b.disconnect()
 	b.identity.ShutdownRequested = b.identity.ShutdownRequested || !b.w.Plan.Resume
@@ -20,6 +21,7 @@ func (b *Broker) kill() {
 
 // losePower is like kill but also loses data that was not fsynced, except for files that the kernel happened to write back.
 func (b *Broker) losePower() {
+	b.noteDurable()
 	b.Up, b.poweredOff = false, true
 	b.boots++
 	b.fs = powerloss.Apply(b.w.Scheduler, b.fs)
@@ -29,6 +31,7 @@ func (b *Broker) losePower() {
 
 // failDisk stops a broker because its only partition disk has failed a write. Data that was not fsynced is lost, but the machine keeps running.
 func (b *Broker) failDisk() {
+	b.noteDurable()
 	b.Up, b.failed = false, true
 	b.fs = b.fs.CrashClone(vfs.CrashCloneCfg{})
 	b.disconnect()
@@ -55,6 +58,9 @@ func (b *Broker) stopped() {
 		p.updateCheckpoint(func(c *checkpoint) {
 			c.highWatermark, c.recovery, c.start = p.Log.HighWatermark(), p.Log.LogEnd(), p.Log.LogStart()
 		})
+	}
+	if b.wal != nil {
+		must(b.wal.Close())
 	}
 	b.Up, b.clean, b.unsynced = false, true, 0
 	b.disconnect()

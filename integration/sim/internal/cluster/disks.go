@@ -26,6 +26,8 @@ type disk struct {
 	checkpoints map[kafka.TopicPartition]checkpoint
 	// inventory lists the partitions whose logs the broker has opened.
 	inventory map[kafka.TopicPartition]kafka.TopicID
+	// durable is the oracle's knowledge of the offsets up to which the closed logs must have survived. Only plans with Flush have any.
+	durable map[kafka.TopicPartition]kafka.Offset
 	// strays describes the logs of reassigned replicas that the broker keeps. Only runs with deletions have any, and those never copy a disk.
 	strays []*storage.SetAside
 	// metadata is the metadata log. Its last unsynced chunks exist only in process memory.
@@ -44,7 +46,7 @@ type checkpoint struct{ highWatermark, recovery, start, cleaned kafka.Offset }
 func newDisk(generation byte) disk {
 	return disk{
 		generation: generation, fs: vfs.NewCrashableMem(), checkpoints: map[kafka.TopicPartition]checkpoint{},
-		inventory: map[kafka.TopicPartition]kafka.TopicID{}, journal: map[kafka.TopicPartition]*core.Proposal{},
+		inventory: map[kafka.TopicPartition]kafka.TopicID{}, journal: map[kafka.TopicPartition]*core.Proposal{}, durable: map[kafka.TopicPartition]kafka.Offset{},
 	}
 }
 
@@ -53,7 +55,7 @@ func (d *disk) copied(inode uint64) disk {
 	c := *d
 	c.inode, c.fs = inode, vfs.NewCrashableMem()
 	c.checkpoints, c.inventory, c.journal = maps.Clone(d.checkpoints), maps.Clone(d.inventory), maps.Clone(d.journal)
-	c.metadata = slices.Clone(d.metadata)
+	c.metadata, c.durable = slices.Clone(d.metadata), maps.Clone(d.durable)
 	if d.identity != nil {
 		c.identity = new(*d.identity)
 	}

@@ -111,6 +111,7 @@ func (b *Broker) removeReplica(name kafka.TopicPartition, id kafka.TopicID) {
 	case b.Unconfirmed:
 		b.logsDeferred = true
 	default:
+		must(b.wal.Release(name.String()))
 		if b.w.deletions != nil {
 			b.releaseLog(name, id, departure)
 		}
@@ -126,6 +127,7 @@ func (b *Broker) deleteLog(name kafka.TopicPartition) {
 	powerloss.Sync(b.fs, "/")
 	delete(b.checkpoints, name)
 	delete(b.inventory, name)
+	delete(b.durable, name)
 	delete(b.lacksBelow, name)
 	delete(b.requested, name)
 }

@@ -70,6 +70,7 @@ func (w *World) lagMaxMs() int64 {
 func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
 	p := &Replica{w: b.w, Broker: b, Name: name, TopicID: id, Epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
 	p.openLog(b.w.logConfig(), false)
+	b.checkDurable(name, p.Log.LogEnd())
 	return p
 }
 
@@ -77,6 +78,7 @@ func (b *Broker) open(name kafka.TopicPartition, id kafka.TopicID) *Replica {
 func (p *Replica) openLog(config storage.LogConfig, clean bool) {
 	c, o := p.Broker.checkpoints[p.Name], p.logOptions("/"+p.Name.String())
 	o.Config, o.Clean, o.LogStart, o.RecoveryPoint, o.Cleaned = config, clean, c.start, c.recovery, c.cleaned
+	o.WAL = p.Broker.wal
 	o.LowerRecoveryPoint = func(_ *storage.Log, to kafka.Offset) error {
 		p.updateCheckpoint(func(c *checkpoint) { c.recovery, c.cleaned = to, min(c.cleaned, to) })
 		return nil
@@ -128,13 +130,16 @@ func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
 		p.closeGap(state)
 		p.applyConfig(im)
 	}
-	p.state = state
 	leads := state.Leader == p.Broker.ID
+	changed := state.LeaderEpoch != p.Epoch || leads != (p.Leader != nil)
+	if changed {
+		p.completeFlush() // Both roles start from the log end offset, which other brokers then count as durable.
+	}
+	p.state = state
 	s := p.coreState(im, state)
 	if j := p.Broker.journal[p.Name]; j != nil && j.DecidedBy(state.LeaderEpoch, state.PartitionEpoch) {
 		delete(p.Broker.journal, p.Name)
 	}
-	changed := state.LeaderEpoch != p.Epoch || leads != (p.Leader != nil)
 	p.Epoch, p.leaderID = state.LeaderEpoch, state.Leader
 	switch {
 	case leads && changed:
@@ -292,7 +297,7 @@ func (p *Replica) Write(records []byte, o storage.AppendOptions, respond func(ka
 
 // Appended reports a new log end offset to the leader core.
 func (p *Replica) Appended(end kafka.Offset) {
-	p.applyEffects(p.Leader.Step(core.Appended{End: end, NowMs: p.w.Now}))
+	p.applyEffects(p.Leader.Step(core.Appended{End: end, Unflushed: max(0, end-p.Log.FlushedEnd()), NowMs: p.w.Now}))
 }
 
 // Deposed reports whether the controllers have started a later leader epoch than the replica's.
@@ -357,7 +362,7 @@ func (p *Replica) altered(change *core.Proposal, r kmsg.Response) {
 
 // fetch sends a follower fetch to the leader.
 func (p *Replica) fetch() {
-	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.Busy(p.w.Now) {
+	if p.follower == nil || p.leaderID == kafka.NoLeader || p.fetching.Busy(p.w.Now) || p.Log.FlushDue() {
 		return
 	}
 	if p.Broker.slowFetches > 0 && !p.w.Chance(100) {

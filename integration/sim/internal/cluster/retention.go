@@ -215,6 +215,9 @@ func (p *Replica) configure(source configSource) {
 	p.source = source
 	c := p.Broker.logConfigOf(source)
 	c.SegmentBytes, c.IndexIntervalBytes = deletionSegmentBytes, 256
+	if p.w.Plan.Flush {
+		c.FlushMessages = 1
+	}
 	p.Log.SetConfig(c)
 	p.Log.ConfirmTopic()
 }

@@ -98,6 +98,9 @@ func (w *World) hideLog(b *Broker, which int) (end func()) {
 	for _, c := range w.controllers {
 		ends = append(ends, w.Net.Cut(b.Node(), c.node()), w.Net.Cut(c.node(), b.Node()))
 	}
+	if w.Plan.WAL { // Unmounting a disk writes it back, which matters because the replay cannot restore a hidden log.
+		must(b.Replica(name).Log.Flush())
+	}
 	b.kill()
 	b.hide("/" + name.String())
 	b.start()

@@ -27,6 +27,7 @@ func NewDeletionPlan(seed uint64) Plan {
 		some = append(some, MoveReplica, MoveReplica)
 	}
 	p := draw(rnd, some)
+	p.Flush, p.WAL = seed%5 == 1, seed%5 == 1
 	p.AddDeletion(seed, deletionKinds...)
 	return p
 }

@@ -21,6 +21,8 @@ type Plan struct {
 	FastFailover, OldBroker bool
 	// Flush sets flush.messages=1 on every broker, which allows all brokers to lose power at the same time.
 	Flush bool
+	// WAL gives every broker a write-ahead log, so that an append returns before its flush. It requires Flush.
+	WAL bool
 	// Unbalanced sets auto.leader.rebalance.enable=false, so that preferred leader elections cannot mask missing elections of other kinds.
 	Unbalanced bool
 	// KafkaElections sets unclean.recovery.manager.enabled=false. By default, the controllers compare logs.
@@ -233,6 +235,7 @@ func basePlan(seed uint64) Plan {
 	}
 	p := draw(rnd, some)
 	p.Deaths, p.Flush, p.Unbalanced, p.Groups = deaths, flush, flush, groups
+	p.WAL = flush && seed%3 != 0
 	p.Subscribers = groups && seed%4 == 1
 	p.KafkaElections = seed%8 == 6
 	p.Transactions = seed%5 < 2
