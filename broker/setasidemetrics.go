@@ -3,14 +3,14 @@ package broker
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"kvorum/broker/replica"
+	"kvorum/broker/replica/rebuild"
 )
 
-var setAsideMetrics = []metric[replica.SetAsideUsage]{
+var setAsideMetrics = []metric[rebuild.SetAsideUsage]{
 	counter("kvorum_set_aside_truncations_total", "Truncations whose records were set aside, by whether they are known to have been committed.",
-		func(u replica.SetAsideUsage) int64 { return u.Made }, "committed"),
-	gauge("kvorum_set_aside_copies", "Copies of truncated records on disk.", func(u replica.SetAsideUsage) int64 { return u.Copies }, "committed"),
-	gauge("kvorum_set_aside_bytes", "Size of the copies of truncated records.", func(u replica.SetAsideUsage) int64 { return u.Bytes }, "committed"),
+		func(u rebuild.SetAsideUsage) int64 { return u.Made }, "committed"),
+	gauge("kvorum_set_aside_copies", "Copies of truncated records on disk.", func(u rebuild.SetAsideUsage) int64 { return u.Copies }, "committed"),
+	gauge("kvorum_set_aside_bytes", "Size of the copies of truncated records.", func(u rebuild.SetAsideUsage) int64 { return u.Bytes }, "committed"),
 }
 
 var blockedTruncationMetrics = []metric[int]{

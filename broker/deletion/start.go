@@ -169,7 +169,7 @@ func (n Note) FollowerSends(leader LeaderView) bool {
 // LeaderSends reports whether a leader adds its note to the response to a fetch from the given offset. start is the follower's log start offset, and noted
 // is true if the follower sent a note. A higher log start offset always comes with a note, which is how a follower recognizes a leader that sends none.
 func (n Note) LeaderSends(offset, start kafka.Offset, noted bool) bool {
-	return noted || n.Start > start || n.InDoubt() || max(n.Purge.End, n.Compaction.End) > offset || n.LateEpochStart >= max(offset, 1)
+	return noted || n.Start > start || n.InDoubt() || max(n.Purge.End, n.Compaction.End) > offset || n.MayHideDivergence(offset)
 }
 
 // Reply returns the leader's note for one response. before is its purge before it read the records, and lesson is what it has learned from the request. A

@@ -90,6 +90,10 @@ func (s State) Truncate(end kafka.Offset) State {
 	return s.LimitLateEpochStart(end).StartingAt(min(s.Start, end))
 }
 
+// MayHideDivergence reports whether another log that ends at an offset can differ from this log although their leader epochs match. Compaction can remove
+// the first records of an epoch, and this log then attributes their offsets to the previous epoch.
+func (s State) MayHideDivergence(end kafka.Offset) bool { return s.LateEpochStart >= max(end, 1) }
+
 // LimitLateEpochStart returns the state of a log with the given end offset. LateEpochStart stays below that offset, because a follower that ends at or before
 // it must be sure to lack a committed record.
 func (s State) LimitLateEpochStart(end kafka.Offset) State {

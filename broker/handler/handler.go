@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/share"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/telemetry"
@@ -119,7 +120,7 @@ type Replicas interface {
 	Guard(kafka.TopicPartition, kafka.TopicID, producer.GuardRequest) (kafka.Guard, error)
 	// Load describes a replica, whose files have the given size, for DescribeLoad.
 	Load(tp kafka.TopicPartition, size int64) (kafka.TopicID, load.Replica, bool)
-	TruncationGuard() *replica.TruncationGuard
+	TruncationGuard() *rebuild.TruncationGuard
 	Repairs() *repair.Repairer
 	ServeRangeRead(*kmsg.FetchRequest) *kmsg.FetchResponse
 	AlterLogDir(tp kafka.TopicPartition, path string) error

@@ -1,8 +1,8 @@
 // Package repair replaces the corrupt ranges of a broker's logs with intact batches from other replicas or from the bucket
 // (docs/internals/design/0027-corruption.md). It treats leaders and followers alike, and changes neither the leadership nor the ISR.
 //
-// Package storage finds the ranges and rewrites the segments. Package core decides which copy is safe to use. Package replica supplies the sources, and takes
-// over if a log needs a complete copy.
+// Package storage finds the ranges and rewrites the segments. Package core decides which copy is safe to use. Package replica supplies the sources, and
+// package rebuild takes over if a log needs a complete copy.
 package repair
 
 import (

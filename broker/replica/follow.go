@@ -51,7 +51,7 @@ func (p *Partition) ApplyResponse(requested core.FetchRequest, a core.FetchRespo
 		// second decision rejects the response if the epoch has changed in between.
 		l := p.Log() // A repair may replace the log once the lock is released.
 		p.role.RUnlock()
-		if err := p.owner.truncationGuard.preserveFollower(p, l, requested.LeaderEpoch, change); err != nil {
+		if err := p.rebuild.PreserveTruncated(l, requested.LeaderEpoch, change); err != nil {
 			return true, errcode.New(errcode.KafkaStorageError, "%v", err)
 		}
 		p.role.Lock()
@@ -64,10 +64,9 @@ func (p *Partition) ApplyResponse(requested core.FetchRequest, a core.FetchRespo
 		return false, nil
 	}
 	err := p.do(change, records)
-	if p.trackTruncation(requested.LeaderEpoch, change, err); err != nil {
+	if p.rebuild.Changed(requested.LeaderEpoch, change, err); err != nil {
 		return true, p.owner.failed(p, err)
 	}
-	p.owner.truncationGuard.unblock(p)
 	return true, nil
 }
 
@@ -92,7 +91,7 @@ func (p *Partition) do(d core.LogChange, records []byte) error {
 	before := l.LogEnd()
 	err := follower.ApplyChange(l, d, records, p.owner.clock.Now().UnixMilli(), func() {
 		if d.Restart || d.Truncate {
-			p.owner.moves.markTruncated(p)
+			p.rebuild.Truncated()
 			p.owner.logger.Info("follower truncated its log to match the leader", "partition", p.name, "from", before, "to", l.LogEnd())
 		}
 		p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)

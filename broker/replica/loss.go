@@ -307,7 +307,7 @@ func (p *Partition) closeGap(a assignment) bool {
 		}
 	default:
 		p.owner.logger.Warn("retaining an incomplete log as a stray and fetching the partition again", "partition", p.name, "gap", gap)
-		p.owner.moves.drop(p)
+		p.rebuild.StopMove()
 		retained, err := p.owner.dirs.KeepAsStray(p.Log())
 		fault = p.replaceLog(a, err)
 		if r, lost := p.owner.losses.get(p); lost && fault == nil {
@@ -328,7 +328,7 @@ func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
 	old, err := retained.Open()
 	if err == nil {
 		from := old.DivergenceOffset(p.Log())
-		err = errors.Join(p.owner.truncationGuard.preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
+		err = errors.Join(p.owner.truncationGuard.Preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
 	}
 	if err != nil {
 		p.owner.logger.Error("cannot set aside the records that only an incomplete log has; they remain in its -stray directory",

@@ -150,7 +150,8 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, done, err := p.finishMove(&move{to: target.ID})
+	p.rebuild.ResumeMove()
+	_, done, err := p.rebuild.Swap(w.ps.rebuilder.Moves()[0])
 	if _, moving := w.dirs.FutureIn(p.name); done || moving || !errors.Is(err, logdirs.ErrNoLog) {
 		t.Errorf("done %t, still moving %t, error %v; want the move to fail", done, moving, err)
 	}

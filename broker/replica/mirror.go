@@ -66,7 +66,7 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	l := p.Log()
 	end := l.LogEnd()
 	// The copy can take a long time, so it is made before the role lock is acquired.
-	if err := p.owner.truncationGuard.preserve(l, to, core.Committed); err != nil {
+	if err := p.owner.truncationGuard.Preserve(l, to, core.Committed); err != nil {
 		return err
 	}
 	p.role.Lock()
@@ -80,7 +80,7 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 		return p.owner.failed(p, err)
 	}
 	l.AssignEpochStart(epoch, l.LogEnd())
-	p.owner.moves.markTruncated(p)
+	p.rebuild.Truncated()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.begin(coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())

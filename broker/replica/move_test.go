@@ -226,8 +226,8 @@ func TestATopicIsDeletedWhileItMoves(t *testing.T) {
 	w.mustProduce("orders", 3)
 	w.move("orders", second.Path)
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("orders")})
-	if all := w.dirs.All(); len(all) != 0 || len(w.ps.moves.list()) != 0 {
-		t.Fatal(all, w.ps.moves.list())
+	if all := w.dirs.All(); len(all) != 0 || len(w.ps.rebuilder.Moves()) != 0 {
+		t.Fatal(all, w.ps.rebuilder.Moves())
 	}
 }
 
@@ -327,7 +327,7 @@ func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
 
 // advance performs one step of every move.
 func (w *world) advance() {
-	for p, m := range w.ps.moves.list() {
-		w.ps.advance(p, m)
+	for _, m := range w.ps.rebuilder.Moves() {
+		m.Advance(w.t.Context())
 	}
 }

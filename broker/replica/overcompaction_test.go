@@ -183,7 +183,7 @@ func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
 				w.leader.mustProduce("slow", 100)
 			}
 			must(t, ps.dirs.BeginRepair(slow, ps.getOpen(slow).topicID, 0))
-			ps.moveRate.Store(0)
+			ps.rebuilder.SetRate(0)
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
@@ -195,7 +195,7 @@ func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
 			if w.publish(isr("orders", 0, other), placed(kafka.DirectoryLost, leader)); leader == other {
 				w.sync(t)
 			}
-			ps.moveRate.Store(500)
+			ps.rebuilder.SetRate(500)
 			time.Sleep(time.Minute)
 			if synctest.Wait(); w.home(t) != directory || w.replica(t).stale() || !ps.dirs.Repairing(slow) {
 				t.Errorf("leader %d: the follower did not become eligible during the other copy", leader)
@@ -223,16 +223,13 @@ func TestLeaderReportsWhetherItHasTheAwaitedRecords(t *testing.T) {
 		w.leader.mustProduce("orders", 10)
 		w.publish(elect("orders", 0, other))
 		p := w.replica(t)
-		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsConsumer)
-		must(t, err)
-		_, err = c.fetch(t.Context())
-		must(t, err)
+		c := w.openRepair(t, core.CopyAsConsumer)
+		c.fetch(t)
 		for _, l := range []*storage.Log{p.Log(), c.log} {
 			must(t, l.InheritCompaction(deletion.Compaction{End: end}, deletion.Unchecked, someRecords(1), end))
 		}
-		for !c.committed && !c.log.DeletionNote().Overcompacted() {
-			_, err = c.fetch(t.Context())
-			must(t, err)
+		for !c.ready && !c.log.DeletionNote().Overcompacted() {
+			c.fetch(t)
 		}
 		w.sync(t)
 		if own, copied := p.Log().DeletionNote().Overcompacted(), c.log.DeletionNote().Overcompacted(); own != want || copied != want {

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/loadmeter"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -17,6 +18,7 @@ type Partition struct {
 	topicID kafka.TopicID
 	owner   *Partitions
 	tier    Tier // nil if Config.Tier is
+	rebuild *rebuild.Replica
 	// log is nil if the log could not be opened. It is replaced when storage reopens the log.
 	log atomic.Pointer[storage.Log]
 
@@ -25,10 +27,6 @@ type Partition struct {
 	cold   atomic.Pointer[pendingState]
 	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. openMu guards it.
 	wasRefused bool
-	// preserved is what an unfinished repair has set aside, or nil.
-	preserved atomic.Pointer[preservedPrefix]
-	// pendingTruncation is nil unless corruption has prevented the last change of the follower's log.
-	pendingTruncation atomic.Pointer[pendingTruncation]
 
 	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
 	// completes before the next epoch begins.

@@ -9,6 +9,7 @@ import (
 
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/follower"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -103,11 +104,10 @@ type Partitions struct {
 	client                           *follower.Client
 	fetchers                         *follower.Fetchers
 	journal                          *journal
-	truncationGuard                  *TruncationGuard
+	truncationGuard                  *rebuild.TruncationGuard
 	repairer                         *repair.Repairer
 	keepDeleted                      time.Duration
-	moves                            *moves
-	moveRate                         atomic.Int64 // bytes per second
+	rebuilder                        *rebuild.Rebuilder
 
 	image  atomic.Pointer[image.Image] // last published image
 	layers atomic.Pointer[nodeLayers]  // cached, because most images share the same layers
@@ -131,7 +131,7 @@ func New(c Config) *Partitions {
 	ps := &Partitions{
 		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, started: now, steady: clock.SteadyFrom(now), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
-		isrs: newReports(), dirAssignments: newReports(), moves: newMoves(), newTier: c.Tier, rackAware: c.RackAware,
+		isrs: newReports(), dirAssignments: newReports(), newTier: c.Tier, rackAware: c.RackAware,
 		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, checkWritable: c.CheckWritable,
 		faults:         c.Faults,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
@@ -148,10 +148,11 @@ func New(c Config) *Partitions {
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { flushAll(all) })
 	ps.journal = newJournal(ps, c.FS)
-	ps.truncationGuard = newTruncationGuard(ps, c.FS)
+	ps.rebuilder = rebuild.New(rebuild.Config{Dirs: c.Dirs, FS: c.FS, Client: ps.client, NowMs: ps.nowMs})
+	ps.truncationGuard = ps.rebuilder.Guard()
 	ps.repairer = repair.New(repair.Config{Self: c.Self, Dirs: c.Dirs, Replicas: repairHost{ps}, Clock: c.Clock, Log: c.Log})
 	ps.image.Store(image.Empty())
-	ps.moveRate.Store(ps.newSettings(image.Empty()).layers.Number(moveRateKey))
+	ps.rebuilder.SetRate(ps.newSettings(image.Empty()).layers.Number(rebuild.RateConfig))
 	return ps
 }
 

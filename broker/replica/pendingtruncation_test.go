@@ -7,7 +7,13 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
+	"kvorum/broker/replica/rebuild"
+	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
+	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 )
 
@@ -44,12 +50,9 @@ func blockTruncation(t *testing.T, w *pair, epochs ...kafka.LeaderEpoch) (diverg
 // completeCopy returns a repair copy that is ready for its swap.
 func completeCopy(t *testing.T, w *pair) *repairCopy {
 	t.Helper()
-	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
-	for err == nil && !c.readyToSwap() {
-		_, err = c.fetch(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
+	c := w.openRepair(t, core.CopyAsConsumer)
+	for !c.ready {
+		c.fetch(t)
 	}
 	return c
 }
@@ -152,12 +155,96 @@ func TestDivergedLogIsNotReplacedByACopyWithTheSameEnd(t *testing.T) {
 
 func TestRepairOfAnElectedReplicaSetsNothingAside(t *testing.T) {
 	w := newPair(t)
+	c := blockedRepair(t, w)
+	w.publish(elect("orders", 0, self), isr("orders", 0, self))
+	if _, err := c.swap(); !errors.Is(err, rebuild.ErrLeaderChanged) || len(w.follower.ps.truncationGuard.List()) > 0 {
+		t.Errorf("got %v and the set-aside copies %+v, want %v and none", err, w.follower.ps.truncationGuard.List(), rebuild.ErrLeaderChanged)
+	}
+}
+
+// blockedRepair returns a copy that is ready to replace a log whose truncation is pending.
+func blockedRepair(t *testing.T, w *pair) *repairCopy {
+	t.Helper()
 	blockTruncation(t, w, 0)
 	w.leader.mustProduce("orders", 10)
 	w.third(70)
-	c := completeCopy(t, w)
-	w.publish(elect("orders", 0, self), isr("orders", 0, self))
-	if _, err := c.swap(); !errors.Is(err, errLeaderChanged) || len(w.follower.ps.truncationGuard.List()) > 0 {
-		t.Errorf("got %v and the set-aside copies %+v, want %v and none", err, w.follower.ps.truncationGuard.List(), errLeaderChanged)
+	return completeCopy(t, w)
+}
+
+func TestOneSwapSetsALogAsideOnce(t *testing.T) {
+	w := newPair(t)
+	l := w.replica(t).Log()
+	all := content(t, l)
+	last := all[len(all)/6*5:]
+	must(t, l.TruncateTo(50))
+	must(t, follower.AppendCompacted(l, deletion.Compaction{End: 55}, deletion.Present, last, 60, 1000))
+	must(t, l.TruncateTo(50))
+	must(t, follower.Append(l, last, 60, 1000))
+	l.SetHighWatermark(60)
+	if !l.DeletionNote().Overcompacted() {
+		t.Fatal("the log is not overcompacted")
+	}
+	if swapped, err := blockedRepair(t, w).swap(); !swapped || err != nil {
+		t.Fatalf("got %t and %v, want a swap", swapped, err)
+	}
+	if a, _ := w.follower.onlyCopy(); !a.Committed || a.StartOffset != 0 || a.EndOffset != 61 {
+		t.Errorf("got %+v, want the whole log as committed records", a)
+	}
+}
+
+func TestRepairThatCannotSetRecordsAsideIsAProblem(t *testing.T) {
+	w, d := newPair(t), newDisk(t)
+	w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
+	w.restart(t, false)
+	c := blockedRepair(t, w)
+	d.set(full)
+	if swapped, err := c.swap(); swapped || !errors.Is(err, storage.ErrNoSpace) {
+		t.Fatalf("got %t and %v on a full disk, want %v", swapped, err, storage.ErrNoSpace)
+	}
+	w.follower.wantProblem(problem.TruncationBlocked)
+	if blocked := w.follower.ps.truncationGuard.Counts().Blocked; blocked != 0 {
+		t.Errorf("%d replicas count as stopped followers", blocked)
+	}
+	d.set(enough)
+	if swapped, err := c.swap(); !swapped || err != nil {
+		t.Fatalf("got %t and %v after space was freed, want a swap", swapped, err)
+	}
+	w.follower.wantProblem()
+}
+
+func TestLeaderChangeDoesNotRepeatTheSetAsideOfARepair(t *testing.T) {
+	for _, deleted := range []bool{false, true} {
+		w := newPair(t)
+		c, guard := blockedRepair(t, w), w.follower.ps.truncationGuard
+		p, result := c.p, make(chan error)
+		epoch, _ := p.LeaderEpoch()
+		p.role.RLock() // The epoch changes while the swap waits for the lock.
+		go func() {
+			_, err := c.swap()
+			result <- err
+		}()
+		eventually(t, "the set-aside copy", func() bool { return len(guard.List()) == 1 })
+		p.makeFollower(&image.Partition{Leader: other, LeaderEpoch: epoch + 1})
+		p.role.RUnlock()
+		if err := <-result; !errors.Is(err, rebuild.ErrLeaderChanged) {
+			t.Fatalf("got %v, want %v", err, rebuild.ErrLeaderChanged)
+		}
+		w.publish(elect("orders", 0, other))
+		if w.follower.diverge("orders", 60) == nil {
+			t.Fatal("the corruption did not prevent the truncation")
+		}
+		want := guard.Counts().PossiblyCommitted.Made
+		if deleted {
+			for _, a := range guard.List() {
+				must(t, guard.Delete(a))
+			}
+			want++
+		}
+		if swapped, err := completeCopy(t, w).swap(); !swapped || err != nil {
+			t.Fatalf("got %t and %v, want a swap", swapped, err)
+		}
+		if got := guard.Counts().PossiblyCommitted; got.Made != want || got.Copies == 0 {
+			t.Errorf("first copy deleted: %t: got %+v, want %d copies made and at least one retained", deleted, got, want)
+		}
 	}
 }

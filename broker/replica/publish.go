@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -115,8 +116,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	ps.releaseHeld(before, im, set)
 	ps.reportDirsAfterUpgrade(c, im)
 	ps.reconfigure(c, im, set)
-	ps.moveRate.Store(set.layers.Number(moveRateKey))
-	ps.moves.signal()
+	ps.rebuilder.SetRate(set.layers.Number(rebuild.RateConfig))
 	select {
 	case <-ps.published:
 	default:
@@ -229,7 +229,7 @@ func (p *Partition) stop(why error) {
 	p.owner.fetchers.Remove(p)
 	p.role.Lock()
 	defer p.role.Unlock()
-	p.owner.moves.drop(p)
+	p.rebuild.StopMove()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.gone, p.leader, p.follower = why, nil, nil
@@ -243,6 +243,7 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 	p := ps.known(tp)
 	if p == nil {
 		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
+		p.rebuild = ps.rebuilder.Attach(rebuildable{p})
 		if ps.newTier != nil {
 			p.tier = ps.newTier(p)
 		}
@@ -318,7 +319,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	}
 	p.log.Store(l)
 	ps.journal.read(p.logDirectory())
-	if to, moving := ps.resumeMove(p); !moving || to != wanted { // otherwise the controllers already know the move's target
+	if to, moving := p.rebuild.ResumeMove(); !moving || to != wanted { // otherwise the controllers already know the move's target
 		ps.reportDirectory(p, a, im)
 	}
 	return nil

@@ -102,7 +102,7 @@ func (h repairHost) LeaderLog(tp kafka.TopicPartition) (*storage.Log, error) {
 }
 
 func (h repairHost) SetAside(t storage.Tail) error {
-	return h.ps.truncationGuard.preserveTail(t, core.Committed)
+	return h.ps.truncationGuard.PreserveTail(t, core.Committed)
 }
 
 func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll func(), err error) {
@@ -115,7 +115,7 @@ func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll f
 	for i, id := range slices.Concat(state.ISR, lagging) {
 		read := func(ctx context.Context, from kafka.Offset, maxBytes int) (repair.Reply, error) {
 			reply, err := p.readPeer(ctx, links, id, from, maxBytes)
-			ps.paceMoves(ctx, len(reply.Records), nil)
+			ps.rebuilder.Pace(ctx, len(reply.Records))
 			return reply, err
 		}
 		if id != ps.self {

@@ -130,11 +130,7 @@ func TestCopyOutlastsAPreferredElection(t *testing.T) {
 	w.corruptBeyondRangeRepair(t)
 	w.maybeRepair(t)
 	w.publish(elect("orders", 0, other))
-	c, err := ps.newRepairCopy(t.Context(), p, core.CopyAsConsumer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.link.Close()
+	w.openRepair(t, core.CopyAsConsumer).Close()
 	w.publish(elect("orders", 0, self))
 	w.maybeRepair(t) // It is too early for another handover.
 	*w.repairs.backoffs[p].resignedMs -= minResignationIntervalMs

@@ -219,7 +219,7 @@ func TestMoveAndRepairKeepTheLogStart(t *testing.T) {
 			t.Fatalf("after %s: log start %d, local start %d, end %d", what, l.LogStart(), l.LocalStart(), l.LogEnd())
 		}
 	}
-	replaced("the repair", func() { must(t, w.follower.ps.repair(t.Context(), p, core.CopyAsConsumer)) })
+	replaced("the repair", func() { must(t, p.rebuild.Repair(t.Context(), core.CopyAsConsumer)) })
 	if copies := w.follower.ps.TruncationGuard().List(); len(copies) > 0 {
 		t.Errorf("records were set aside: %+v", copies)
 	}

@@ -3,21 +3,20 @@ package replica
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/internal/aging"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/errcode"
 )
 
-// A replica that package repair cannot fix is rebuilt while it is a follower. One goroutine fetches a full copy of the leader's log alongside the
-// local log (logdirs.Dirs.BeginRepair), one replica at a time and within the rate limit for log directory moves. It swaps the two logs when core
-// decides that the copy is complete. Until then only the corrupt log is visible, and it keeps its readable records. Its files are deleted after the
-// swap, like the files of a moved replica, because every record in them is in the copy or was set aside.
+// A replica that package repair cannot fix is rebuilt from its leader by package rebuild. This file decides which replica is next. One goroutine repairs
+// one replica at a time, so that the copies do not fill the disk. Only a follower can be rebuilt, so the same goroutine makes a defective leader resign,
+// and makes the replica eligible again afterward (resign.go).
 
 // repairs tracks the replicas that have not been repaired yet. The repair goroutine owns it.
 type repairs struct {
@@ -29,14 +28,15 @@ type repairs struct {
 
 // repairBackoff is the retry backoff of one replica.
 type repairBackoff struct {
-	untilMs, backoffMs int64
-	resignedMs         *int64 // time of the last resignation because of corruption
-	why                string // last logged error
-	started            bool   // the start of the repair has been logged
+	failures   int // consecutive failures
+	untilMs    int64
+	resignedMs *int64 // time of the last resignation because of corruption
+	why        string // last logged error
+	started    bool   // the start of the repair has been logged
 }
 
 // failed reports whether an attempt has failed. b may be nil.
-func (b *repairBackoff) failed() bool { return b != nil && b.backoffMs > 0 }
+func (b *repairBackoff) failed() bool { return b != nil && b.failures > 0 }
 
 // waits reports whether it is too early for another attempt. b may be nil.
 func (b *repairBackoff) waits(nowMs int64) bool { return b != nil && nowMs < b.untilMs }
@@ -46,19 +46,16 @@ func (b *repairBackoff) resignedRecently(nowMs int64) bool {
 	if b == nil || b.resignedMs == nil {
 		return false
 	}
-	return nowMs-*b.resignedMs < aging.ScaleMs(minResignationIntervalMs) || b.failed() && nowMs-*b.resignedMs < aging.ScaleMs(lastRepairRetryMs)
+	return nowMs-*b.resignedMs < aging.ScaleMs(minResignationIntervalMs) || b.failed() && nowMs-*b.resignedMs < aging.Scale(maxRepairBackoff).Milliseconds()
 }
 
 const (
 	// minResignationIntervalMs is well below the default interval of preferred elections, so that a long copy outlasts them.
 	minResignationIntervalMs = 60_000
 	// repairScanInterval is the interval between scans for corrupt replicas.
-	repairScanInterval                    = time.Second
-	firstRepairRetryMs, lastRepairRetryMs = 1_000, 300_000
+	repairScanInterval = time.Second
+	maxRepairBackoff   = 5 * time.Minute
 )
-
-// errLeaderChanged stops a copy from fetching because the leader has changed or may have changed. The copy continues with the new leader.
-var errLeaderChanged = errors.New("the partition leader has changed")
 
 // errInterrupted stops a copy until the overcompacted replicas have been rebuilt. The copy keeps its records.
 var errInterrupted = errors.New("another replica must be rebuilt first")
@@ -132,7 +129,7 @@ func (r *repairs) runCopy(ctx context.Context, p *Partition, remedy core.RepairM
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	done := make(chan error, 1)
-	go func() { done <- r.ps.repair(ctx, p, remedy) }()
+	go func() { done <- p.rebuild.Repair(ctx, remedy) }()
 	timer := r.ps.clock.NewTimer(repairScanInterval)
 	defer timer.Stop()
 	for {
@@ -161,7 +158,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	resigned := rest.resignedRecently(r.ps.nowMs())
 	resignation := p.resignation(im, resigned)
 	if a.CopyExists && a.Leader == a.Self && !a.Closed && (rest.failed() || resignation == core.KeepLeading && !resigned) {
-		r.ps.dropCopy(p) // the log is not compacted while a copy exists
+		p.rebuild.DropRepair() // the log is not compacted while a copy exists
 	}
 	if remedy == core.NoRepair && !resigns && resignation == core.KeepLeading {
 		return
@@ -178,7 +175,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	switch {
 	case resignation != core.KeepLeading:
 		if subject, err = "a corrupt leader", p.resignCorrupt(ctx, im, resignation); err == nil {
-			rest.resignedMs, rest.backoffMs = new(r.ps.nowMs()), 0
+			rest.resignedMs, rest.failures = new(r.ps.nowMs()), 0
 			return
 		}
 	case resigns:
@@ -205,14 +202,14 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 	case err == nil:
 		delete(r.backoffs, p)
 		r.ps.logger.Info("repaired "+subject, "partition", p.name)
-	case ctx.Err() != nil, errors.Is(err, errLeaderChanged), errors.Is(err, errInterrupted):
-		rest.backoffMs = 0 // The copy was running, so an earlier failure is over.
+	case ctx.Err() != nil, errors.Is(err, rebuild.ErrLeaderChanged), errors.Is(err, errInterrupted):
+		rest.failures = 0 // The copy was running, so an earlier failure is over.
 	default:
-		if errors.Is(err, errRepairFull) {
-			r.ps.dropCopy(p) // free the disk space for other partitions
+		if errors.Is(err, rebuild.ErrFull) {
+			p.rebuild.DropRepair() // free the disk space for other partitions
 		}
-		rest.backoffMs = min(max(2*rest.backoffMs, firstRepairRetryMs), aging.ScaleMs(lastRepairRetryMs))
-		rest.untilMs = r.ps.nowMs() + rest.backoffMs
+		rest.failures++
+		rest.untilMs = r.ps.nowMs() + backoff.Schedule{Initial: time.Second, Max: aging.Scale(maxRepairBackoff)}.Delay(rest.failures).Milliseconds()
 		if why := err.Error(); why != rest.why {
 			rest.why = why
 			r.ps.logger.Warn("cannot repair "+subject+", will retry", "partition", p.name, "error", err)
@@ -247,80 +244,8 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 		a.HighWatermark = l.HighWatermark()
 		if corruption != nil {
 			a.Corrupt, a.From = true, corruption.From
-			_, a.TruncationPending = p.truncationPending(state.LeaderEpoch)
+			a.TruncationPending = p.rebuild.TruncationPending(state.LeaderEpoch)
 		}
 	}
 	return a
-}
-
-// dropCopy abandons a repair and removes its copy.
-func (ps *Partitions) dropCopy(p *Partition) {
-	p.role.Lock()
-	defer p.role.Unlock()
-	if !ps.dirs.Repairing(p.name) {
-		return
-	}
-	if err := ps.dirs.CancelMove(p.name); err != nil {
-		ps.logger.Error("cannot remove the repair copy of a replica", "partition", p.name, "error", err)
-	}
-}
-
-// repair fetches the records that the copy lacks, and replaces the corrupt log with the copy.
-func (ps *Partitions) repair(ctx context.Context, p *Partition, remedy core.RepairMethod) error {
-	c, err := ps.newRepairCopy(ctx, p, remedy)
-	if err != nil {
-		return err
-	}
-	defer c.link.Close()
-	if err := c.skipRemote(ctx); err != nil {
-		return err
-	}
-	for attempts := 0; attempts < maxSwapAttempts; {
-		ps.paceMoves(ctx, 0, nil) // a rate of 0 also stops repairs
-		if err := c.wait(ctx); err != nil {
-			return err
-		}
-		n, err := c.fetch(ctx)
-		if err != nil {
-			return err
-		}
-		ps.followerThrottle.Count(p.name, n)
-		if c.readyToSwap() {
-			if done, err := c.swap(); done || err != nil {
-				return err
-			}
-			attempts++
-		}
-		ps.paceMoves(ctx, n, nil)
-	}
-	return fmt.Errorf("the repair copy of %s has all committed records, but the local log extends beyond them or may have diverged", p.name)
-}
-
-// maxSwapAttempts is the number of swap attempts before the goroutine moves on to other replicas. Each attempt follows a fetch, which waits for new
-// records.
-const maxSwapAttempts = 20
-
-// wait blocks until the follower throttle allows the next fetch. It returns errLeaderChanged if the leader or its epoch has changed.
-func (c *repairCopy) wait(ctx context.Context) error {
-	for {
-		state := c.ps.image.Load().Partition(c.p.topicID, c.p.name.Partition)
-		if state == nil || state.Leader != c.source || state.LeaderEpoch != c.follower.Epoch() {
-			return errLeaderChanged
-		}
-		pause := c.ps.followerThrottle.Exceeded(c.p.name)
-		if ctx.Err() != nil || pause == 0 {
-			return ctx.Err()
-		}
-		timer := c.ps.clock.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-		case <-timer.C():
-		}
-		timer.Stop()
-	}
-}
-
-// lost reports whether a hosted partition has no usable log.
-func (p *Partition) lost() bool {
-	return p.Log() == nil && errcode.CodeOf(p.fault()) == errcode.KafkaStorageError
 }

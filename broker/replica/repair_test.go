@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -260,6 +261,37 @@ func (w *pair) corruptBeyondRangeRepair(t *testing.T) {
 
 func (w *pair) maybeRepair(t *testing.T) { w.repairs.maybeRepair(t.Context(), w.replica(t)) }
 
+// repairCopy is a repair that the test drives one step at a time.
+type repairCopy struct {
+	rebuild.RepairCopy
+	p     *Partition
+	log   *storage.Log
+	ready bool // as of the last fetch
+}
+
+func (w *pair) openRepair(t *testing.T, method core.RepairMethod) *repairCopy {
+	t.Helper()
+	p := w.replica(t)
+	c, err := p.rebuild.OpenRepair(t.Context(), method)
+	must(t, err)
+	l, err := c.Log()
+	must(t, err)
+	return &repairCopy{RepairCopy: c, p: p, log: l}
+}
+
+func (c *repairCopy) fetch(t *testing.T) (bytes int) {
+	t.Helper()
+	bytes, ready, err := c.CatchUp(t.Context())
+	must(t, err)
+	c.ready = ready
+	return bytes
+}
+
+func (c *repairCopy) swap() (bool, error) {
+	_, done, err := c.p.rebuild.Swap(c.RepairCopy)
+	return done, err
+}
+
 // checkLogsMatch checks that the follower's log is intact and matches the leader's byte for byte.
 func (w *pair) checkLogsMatch(t *testing.T) {
 	t.Helper()
@@ -329,12 +361,12 @@ func TestARepairWaits(t *testing.T) {
 			func(_ *testing.T, w *pair) { w.publish(elect("orders", 0, other)) }, false},
 		"for a move to another directory": {
 			func(t *testing.T, w *pair) {
-				if err := w.replica(t).moveTo(second.ID); err != nil {
+				if err := w.replica(t).rebuild.MoveTo(second.ID); err != nil {
 					t.Fatal(err)
 				}
 			},
 			func(t *testing.T, w *pair) {
-				if err := w.replica(t).moveTo(directory); err != nil {
+				if err := w.replica(t).rebuild.MoveTo(directory); err != nil {
 					t.Fatal(err)
 				}
 			}, false},
@@ -360,8 +392,8 @@ func TestARepairWaits(t *testing.T) {
 func TestLeaderDropsRepairCopy(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
-	if _, err := w.follower.ps.copyOf(t.Context(), p, other); err != nil || !w.follower.dirs.Repairing(p.name) {
-		t.Fatal(err)
+	if w.openRepair(t, core.CopyAsConsumer); !w.follower.dirs.Repairing(p.name) {
+		t.Fatal("there is no repair copy")
 	}
 	w.publish(elect("orders", 0, self))
 	w.maybeRepair(t)
@@ -376,28 +408,16 @@ func TestTruncatedCopyIsNotSwappedIn(t *testing.T) {
 	w := newPair(t)
 	w.publish(elect("orders", 0, other)) // epoch 1 has no records
 	w.publish(elect("orders", 0, other))
-	c, err := w.follower.ps.newRepairCopy(t.Context(), w.replica(t), core.CopyAsConsumer)
-	if err != nil {
-		t.Fatal(err)
-	}
-	fetch := func() {
-		t.Helper()
-		if _, err := c.fetch(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for !c.readyToSwap() {
-		fetch()
-	}
+	c := completeCopy(t, w)
 	stale := batch.NewBuilder(batch.Compression{})
 	stale.Add(1000, nil, []byte("of a leader that was deposed"))
 	if _, err := c.log.AppendFollower(stale.AppendTo(nil, 60, 1), 1000); err != nil {
 		t.Fatal(err)
 	}
-	if fetch(); c.log.LogEnd() != 60 || c.readyToSwap() {
+	if c.fetch(t); c.log.LogEnd() != 60 || c.ready {
 		t.Errorf("a copy that was just truncated to offset %d is ready to swap", c.log.LogEnd())
 	}
-	if fetch(); !c.readyToSwap() {
+	if c.fetch(t); !c.ready {
 		t.Error("a complete copy is not ready to swap")
 	}
 }
@@ -408,7 +428,7 @@ func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 	w := newPair(t)
 	w.corruptTopicID(t)
 	w.restart(t, true)
-	if p := w.replica(t); !p.lost() {
+	if p := w.replica(t); !(rebuildable{p}).State().Unopenable {
 		t.Fatal("the log was opened despite the corruption", p.fault())
 	}
 	w.maybeRepair(t)
@@ -433,12 +453,8 @@ func TestReassignmentDoesNotRelyOnAnUnreadableFollower(t *testing.T) {
 	change := isr("orders", 0, other, third).(*record.PartitionChangeRecord)
 	change.RemovingReplicas = []kafka.BrokerID{other, third}
 	w.publish(change)
-	c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsReplica)
-	for received := 1; received > 0 && err == nil; {
-		received, err = c.fetch(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
+	c := w.openRepair(t, core.CopyAsReplica)
+	for c.fetch(t) > 0 {
 	}
 	if got := c.log.RecoveryPoint(); got != 60 {
 		t.Errorf("the repair copy has fetched at offset 60, but is flushed up to offset %d", got)
@@ -455,14 +471,9 @@ func TestLowDiskKeepsInSyncCopy(t *testing.T) {
 		w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 		w.restart(t, false)
 		p := w.replica(t)
-		c, err := w.follower.ps.newRepairCopy(t.Context(), p, core.CopyAsReplica)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for more := true; more; more = counts && !c.readyToSwap() {
-			if _, err := c.fetch(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+		c := w.openRepair(t, core.CopyAsReplica)
+		for more := true; more; more = counts && !c.ready {
+			c.fetch(t)
 		}
 		w.leader.mustProduce("orders", 10)
 		d.set(low)

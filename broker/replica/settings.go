@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"sync"
 
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
@@ -49,7 +50,7 @@ func (ps *Partitions) ReplaceLayers(layers config.Layers) {
 	ps.lastSettings.Store(set)
 	ps.updateThrottles(everything, set)
 	ps.reconfigure(everything, im, set)
-	ps.moveRate.Store(layers.Number(moveRateKey))
+	ps.rebuilder.SetRate(layers.Number(rebuild.RateConfig))
 }
 
 func (ps *Partitions) brokerConfigs(im *image.Image) (own, cluster *image.ResourceConfig) {

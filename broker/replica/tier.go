@@ -214,7 +214,7 @@ func (p *Partition) RestartFromRemote(requested core.FetchRequest, start storage
 	if err := p.Log().RestartFromRemote(start); err != nil {
 		return err
 	}
-	p.owner.moves.markTruncated(p)
+	p.rebuild.Truncated()
 	p.followerLogChanged(0, start.End, true)
 	p.owner.logger.Info("follower restarted its log after a remote segment", "partition", p.name, "log_start", start.LogStart, "local_start", start.End)
 	return nil

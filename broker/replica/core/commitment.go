@@ -43,3 +43,23 @@ func commitment(to kafka.Offset, at Position) Commitment {
 	}
 	return CommitmentFrom(to, at.HighWatermark)
 }
+
+// Discard describes the records from an offset to the end of a log, which are about to be discarded. The zero value has nothing to set aside.
+type Discard struct {
+	From       kafka.Offset
+	Commitment Commitment
+}
+
+// Union returns the records of both discards. The stronger commitment applies to all of them, so that no committed record expires with the others.
+func (d Discard) Union(other Discard) Discard {
+	switch {
+	case other.Commitment == Uncommitted:
+		return d
+	case d.Commitment == Uncommitted:
+		return other
+	}
+	return Discard{From: min(d.From, other.From), Commitment: max(d.Commitment, other.Commitment)}
+}
+
+// Covers reports whether setting d aside also retains the records of other, for at least as long as they require.
+func (d Discard) Covers(other Discard) bool { return d.Union(other) == d }

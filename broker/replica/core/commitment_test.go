@@ -49,3 +49,21 @@ func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
 		}
 	}
 }
+
+func TestUnionOfDiscardsRetainsBoth(t *testing.T) {
+	for _, c := range []struct{ a, b, want Discard }{
+		{Discard{}, Discard{}, Discard{}},
+		{Discard{}, Discard{60, PossiblyCommitted}, Discard{60, PossiblyCommitted}},
+		{Discard{10, Committed}, Discard{60, PossiblyCommitted}, Discard{10, Committed}},
+		{Discard{10, PossiblyCommitted}, Discard{60, Committed}, Discard{10, Committed}},
+	} {
+		for _, got := range []Discard{c.a.Union(c.b), c.b.Union(c.a)} {
+			if got != c.want || !got.Covers(c.a) || !got.Covers(c.b) {
+				t.Errorf("the union of %v and %v is %v, want %v", c.a, c.b, got, c.want)
+			}
+		}
+		if c.b != c.want && c.b.Covers(c.a) {
+			t.Errorf("%v covers %v", c.b, c.a)
+		}
+	}
+}

@@ -54,7 +54,7 @@ func (f *Follower) Matched() bool { return f.leader.Known() }
 
 // CatchingUp reports whether this epoch's leader has confirmed that the follower's log is a prefix of its own, and has always had a higher high watermark.
 // That leader cannot have added the follower to the ISR.
-func (f *Follower) CatchingUp() bool { return f.leader.Known() && !f.caughtUp }
+func (f *Follower) CatchingUp() bool { return f.Matched() && !f.caughtUp }
 
 // joinWindowMs is how long a follower that has caught up and flushed can join the ISR without another flush. It falls behind during each flush, so it would
 // otherwise never reach the high watermark of a busy partition. The window is long, because a throttled follower catches up slowly.
@@ -64,7 +64,7 @@ const joinWindowMs = 5 * 60_000
 // the old replicas are deleted, and one power loss could otherwise destroy records that had long been on disk.
 func (f *Follower) MustFlushToJoin(q FetchRequest, recoveryPoint kafka.Offset, nowMs int64) bool {
 	switch {
-	case !f.leader.Known(): // Without the leader's high watermark, any fetch may be the last one.
+	case !f.Matched(): // Without the leader's high watermark, any fetch may be the last one.
 		return recoveryPoint < q.Offset
 	case q.Offset < f.committed:
 		return false

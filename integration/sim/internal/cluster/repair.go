@@ -4,9 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
-	shell "kvorum/broker/replica"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/integration/sim/internal/powerloss"
@@ -145,9 +145,9 @@ func (p *Replica) applyToCopy(fetchReq core.FetchRequest, a core.FetchResponse, 
 // swapInCopy replaces the replica's log with the copy, unless the log has diverged from it.
 func (p *Replica) swapInCopy() {
 	b, old, copied, stale := p.Broker, p.Log, p.repair.log, p.follower.Stale()
-	from, discards, err := shell.ReconcileStarts(copied, old)
+	from, discards, err := rebuild.ReconcileStarts(copied, old)
 	must(err)
-	complete, err := shell.AddTail(copied, old, stale, b.WallClock())
+	complete, err := rebuild.AddTail(copied, old, stale, b.WallClock())
 	if must(err); !complete {
 		return
 	}
