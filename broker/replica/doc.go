@@ -13,6 +13,6 @@
 // The fetchers of package follower replicate the partitions that other brokers lead, and pass each response to Partition.ApplyResponse. Run starts them
 // and waits for them.
 //
-// Package rebuild replaces a log with a copy, for a repair or a log directory move. Tiered storage is reached only through [Tier].
-// A fetch never blocks on the bucket.
+// Package rebuild replaces a log with a copy, for a repair or a log directory move. Tiered storage is reached only through [Tier], and a fetch
+// never blocks on the bucket.
 package replica

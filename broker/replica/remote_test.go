@@ -281,7 +281,7 @@ func TestFollowerRejectsASegmentOfAnotherHistory(t *testing.T) {
 	p := w.replica(t)
 	leader, err := w.follower.ps.client.Open(t.Context(), other, p, 1)
 	must(t, err)
-	if start, err := leader.StartAfter(t.Context(), p.tier, kafka.EpochOffset{Offset: 49}); start != nil || err == nil {
+	if start, err := leader.StateInHistory(t.Context(), p.tier, kafka.EpochOffset{Offset: 49}); start != nil || err == nil {
 		t.Fatalf("got %+v, %v", start, err)
 	}
 }

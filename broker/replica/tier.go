@@ -15,12 +15,12 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// This file has everything that a replica does differently because of tiered storage. A replica is in one of three cases:
+// This file connects a replica to tiered storage. A replica is in one of three cases:
 //
 //   - Its log is not tiered. All records are local, and only Tier.Reconsider is called, because the topic may have been tiered before.
 //   - Its log is tiered, and the broker has a bucket (Partition.tiered). The offsets below the local start offset are read through the Tier.
 //   - Its topic is tiered, and the broker has no bucket (Partition.refused). The replica could neither serve those offsets nor apply retention to them,
-//     so it stays offline until the topic config or the broker's changes.
+//     so it stays offline until the topic is no longer tiered or the broker restarts with a bucket.
 
 // Tier is the remote tier of one partition. It is implemented by tier.Replica. Only Reconsider may be called if HasBucket is false.
 type Tier interface {

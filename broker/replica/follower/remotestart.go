@@ -59,7 +59,7 @@ func (s *Source) RemoteStart(
 				return nil, required, err
 			}
 		}
-		if start, err = s.StartAfter(ctx, tier, record); err == nil {
+		if start, err = s.StateInHistory(ctx, tier, record); err == nil {
 			start.LogStart = logStart.Offset
 			epochEnd := func(e kafka.LeaderEpoch) (kafka.EpochOffset, error) { return s.epochEnd(ctx, e) }
 			if err := start.CompleteEpochs(logStart.Epoch, epochEnd); err != nil {
@@ -88,9 +88,9 @@ func (s *Source) recordBefore(ctx context.Context, next kafka.EpochOffset) (kafk
 	return record, err
 }
 
-// StartAfter returns the state at the end of the remote segment that holds a record of the leader. It fails unless the segment ends within the leader's
+// StateInHistory returns the state at the end of the remote segment that holds a record of the leader. It fails unless the segment ends within the leader's
 // history.
-func (s *Source) StartAfter(ctx context.Context, tier Tier, record kafka.EpochOffset) (*storage.RemoteStart, error) {
+func (s *Source) StateInHistory(ctx context.Context, tier Tier, record kafka.EpochOffset) (*storage.RemoteStart, error) {
 	start, lastEpoch, err := tier.StateAfter(ctx, record)
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// This file is the shell that repairs a replica which lacks a prefix or may have missed a purge. It repeats the steps of broker/replica/repair.go.
+// This file is the shell that repairs a replica which lacks a prefix or may have missed a purge. It repeats the steps of broker/replica/rebuild.
 
 // repairCopy is a copy of the leader's log that is going to replace a replica's log.
 type repairCopy struct {

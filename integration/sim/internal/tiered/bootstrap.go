@@ -9,7 +9,7 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// This file follows broker/replica/bootstrap.go and remotestart.go. The leader's log can change between any two requests.
+// This file follows bootstrap.go and remotestart.go in broker/replica/follower. The leader's log can change between any two requests.
 
 // bootstrap restarts a follower's log after a remote segment.
 func (b *broker) bootstrap(t *task, requested replica.FetchRequest, required bool) {

@@ -5,7 +5,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// This file follows untiering.go and peers.go in broker/replica.
+// This file follows untiering.go and peers.go in broker/remote/tier.
 
 func (b *broker) untieringDue() bool {
 	config := b.log.Config()
