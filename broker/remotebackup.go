@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -30,7 +31,7 @@ var backupMetrics = []metric[backup.Stats]{
 
 // openBucket returns the bucket behind the gate that keeps this cluster from changing another cluster's objects.
 func (b *Broker) openBucket(location config.RemoteStore, objects object.Options) (*ownership.Gate, error) {
-	_, err := os.Stat(filepath.Join(b.cfg.Node.MetadataLogDir, format.RestoredFile))
+	_, err := os.Stat(filepath.Join(b.cfg.Node.MetadataLogDir, sidecar.Restored.Name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

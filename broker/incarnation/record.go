@@ -10,9 +10,6 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// FileName is the name of the file in which each log directory stores its Record.
-const FileName = "kvorum-incarnation"
-
 // Record is the record in a log directory that identifies the broker incarnation whose data the directory holds. It is made durable before a
 // registration takes effect and before the broker requests a controlled shutdown.
 type Record struct {

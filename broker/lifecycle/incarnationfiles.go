@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"kvorum/broker/incarnation"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -29,9 +30,6 @@ type IncarnationFiles struct {
 	renewed bool
 }
 
-// maxFileBytes limits how much of an incarnation file is read. It allows for several hundred directories.
-const maxFileBytes = 64 << 10
-
 // WriteIncarnationFiles records the broker's starting identity in each of its directories. It skips unusable directories.
 func WriteIncarnationFiles(fs vfs.FS, start incarnation.Start, found []incarnation.Directory, logger *slog.Logger) (*IncarnationFiles, error) {
 	m := &IncarnationFiles{fs: fs, logger: logger, start: start, now: incarnation.Record{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
@@ -49,7 +47,7 @@ func ReadIncarnationFile(f *incarnation.Directory) {
 	if p, err := vfs.PlaceOf(vfs.Default, filepath.Join(f.Path, nodedir.MetaFile)); err == nil {
 		f.Place = incarnation.Place(p)
 	}
-	data, err := vfs.ReadStart(vfs.Default, filepath.Join(f.Path, incarnation.FileName), maxFileBytes)
+	data, err := sidecar.Dir{FS: vfs.Default, Path: f.Path}.Read(sidecar.Incarnation)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return
 	}
@@ -57,7 +55,7 @@ func ReadIncarnationFile(f *incarnation.Directory) {
 		f.Record, err = incarnation.Parse(data)
 	}
 	if err != nil {
-		f.ReadError = fmt.Sprintf("%s: %v", incarnation.FileName, err)
+		f.ReadError = fmt.Sprintf("%s: %v", sidecar.Incarnation.Name, err)
 	}
 }
 
@@ -71,7 +69,7 @@ func (m *IncarnationFiles) write(change func(*incarnation.Record)) error {
 	for _, d := range m.dirs {
 		record := m.now
 		record.Place = d.Place
-		if err := vfs.Replace(m.fs, filepath.Join(d.Path, incarnation.FileName), record.Append(nil)); err != nil {
+		if err := (sidecar.Dir{FS: m.fs, Path: d.Path}).Replace(sidecar.Incarnation, record.Append(nil)); err != nil {
 			errs = append(errs, fmt.Errorf("record broker incarnation in %s: %w", d.Path, err))
 		}
 	}
@@ -101,7 +99,7 @@ func (m *IncarnationFiles) DropDirectory(id kafka.DirectoryID) {
 // removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and a remount
 // is itself treated as data loss.
 func (m *IncarnationFiles) removeFile(dir string) {
-	err := m.fs.Remove(filepath.Join(dir, incarnation.FileName))
+	err := m.fs.Remove(filepath.Join(dir, sidecar.Incarnation.Name))
 	if err == nil {
 		err = vfs.SyncDir(m.fs, dir)
 	}

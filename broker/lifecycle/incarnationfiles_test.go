@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvorum/broker/incarnation"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -46,7 +47,7 @@ func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 		if s := begin(); s.Resumes() {
 			t.Errorf("%d directories: broker resumes after a directory failure", n)
 		}
-		if _, err := vfs.Default.Stat(filepath.Join(all[0].Path, incarnation.FileName)); err == nil {
+		if _, err := vfs.Default.Stat(filepath.Join(all[0].Path, sidecar.Incarnation.Name)); err == nil {
 			t.Errorf("%d directories: the failed directory still has its incarnation file", n)
 		}
 	}

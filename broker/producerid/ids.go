@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -45,7 +46,7 @@ type IDs struct {
 
 // New returns an allocator that has no blocks yet.
 func New(cfg Config) *IDs {
-	return &IDs{cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}), reserve: reserve{fs: cfg.FS, dir: cfg.Dir}}
+	return &IDs{cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}), reserve: reserve{dir: sidecar.Dir{FS: cfg.FS, Path: cfg.Dir}}}
 }
 
 // Next returns an unused producer ID. It fails with COORDINATOR_LOAD_IN_PROGRESS if none is available in time. It is safe for concurrent use.

@@ -5,17 +5,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	iofs "io/fs"
-	"path/filepath"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
-
-// fileName is the name of the file that holds the reserve.
-const fileName = "kvorum-producer-ids"
-
-// maxFile limits how much of the file is read. It is many times the actual size.
-const maxFile = 1 << 10
 
 // errCorrupt is wrapped by every error about the content of the file.
 var errCorrupt = errors.New("corrupt file")
@@ -24,19 +17,18 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // reserve is a block of IDs on disk. An ID is handed out only after its removal from the file is durable.
 type reserve struct {
-	fs    vfs.FS
-	dir   string
+	dir   sidecar.Dir
 	block Block
 	// filled is true if the reserve needs no new block. Either this process obtained the block and has not used it, or writing the block failed and
 	// would probably fail again.
 	filled bool
 }
 
-func (r *reserve) path() string { return filepath.Join(r.dir, fileName) }
+func (r *reserve) path() string { return r.dir.At(sidecar.ProducerIDs.Name) }
 
 // load reads the reserve that an earlier process left. A missing file is an empty reserve.
 func (r *reserve) load() error {
-	data, err := vfs.ReadStart(r.fs, r.path(), maxFile)
+	data, err := r.dir.Read(sidecar.ProducerIDs)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}
@@ -69,7 +61,7 @@ func (r *reserve) take() (id kafka.ProducerID, ok bool, err error) {
 // write stores b in the file, durably if it returns nil. After an error the file's content is unknown, so the reserve hands out no more IDs.
 func (r *reserve) write(b Block) error {
 	r.block = Block{}
-	if err := vfs.Replace(r.fs, r.path(), content(b)); err != nil {
+	if err := r.dir.Replace(sidecar.ProducerIDs, content(b)); err != nil {
 		return fmt.Errorf("write %s: %w", r.path(), err)
 	}
 	r.block = b

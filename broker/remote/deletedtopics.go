@@ -8,25 +8,18 @@ import (
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
-	"kvorum/internal/vfs"
 )
 
-const (
-	// deletedTopicsFile is in the metadata log directory (docs/internals/formats/remote-deleted-topics.md).
-	deletedTopicsFile = "kvorum-remote-deleted-topics"
-	// maxDeletedTopicsFile is enough for core.MaxDeletedTopics.
-	maxDeletedTopicsFile = 16 << 20
-	// countdownSaveInterval is how often the remaining windows are saved. A crash extends them by at most this time.
-	countdownSaveInterval = 10 * time.Minute
-)
+// countdownSaveInterval is how often the remaining windows are saved. A crash extends them by at most this time.
+const countdownSaveInterval = 10 * time.Minute
 
 // deletedTopics is the durable form of core.DeletedTopics. It is safe for concurrent use.
 type deletedTopics struct {
-	cfg  Config
-	path string
+	cfg Config
+	dir sidecar.Dir
 
 	mu     sync.Mutex
 	topics core.DeletedTopics
@@ -37,7 +30,7 @@ type deletedTopics struct {
 	advancedAt time.Time
 }
 
-// deletedTopicsDocument is the content of deletedTopicsFile.
+// deletedTopicsDocument is the content of sidecar.DeletedTieredTopics.
 type deletedTopicsDocument struct {
 	Version int                `json:"version"`
 	Topics  core.DeletedTopics `json:"topics"`
@@ -46,21 +39,19 @@ type deletedTopicsDocument struct {
 // loadDeletedTopics starts with an empty list if the file is unreadable. That loses no data: other brokers delete the segments, or a health check
 // reports them.
 func loadDeletedTopics(cfg Config) *deletedTopics {
-	d := &deletedTopics{cfg: cfg, path: cfg.FS.PathJoin(cfg.Dir, deletedTopicsFile), topics: core.DeletedTopics{}, advancedAt: time.Now()}
+	d := &deletedTopics{cfg: cfg, dir: sidecar.Dir{FS: cfg.FS, Path: cfg.Dir}, topics: core.DeletedTopics{}, advancedAt: time.Now()}
 	var document deletedTopicsDocument
-	text, err := vfs.ReadStart(cfg.FS, d.path, maxDeletedTopicsFile)
-	if err == nil {
-		err = textsum.Unmarshal(text, &document)
-	}
-	switch {
+	switch err := d.dir.Load(sidecar.DeletedTieredTopics, &document); {
 	case err == nil && document.Version == 1:
 		maps.Copy(d.topics, document.Topics)
 	case !errors.Is(err, fs.ErrNotExist):
-		cfg.Logger.Warn("ignoring an unreadable list of deleted tiered topics", "path", d.path, "version", document.Version, "error", err)
+		cfg.Logger.Warn("ignoring an unreadable list of deleted tiered topics", "path", d.path(), "version", document.Version, "error", err)
 	}
 	d.saved = maps.Clone(d.topics)
 	return d
 }
+
+func (d *deletedTopics) path() string { return d.dir.At(sidecar.DeletedTieredTopics.Name) }
 
 // apply records the topics that an image created and deleted. A created topic is in the list if it was restored.
 func (d *deletedTopics) apply(created, deleted []kafka.TopicID) {
@@ -107,12 +98,8 @@ func (d *deletedTopics) save() {
 	if maps.Equal(d.topics, d.saved) {
 		return
 	}
-	text, err := textsum.Marshal(deletedTopicsDocument{Version: 1, Topics: d.topics})
-	if err == nil {
-		err = vfs.Replace(d.cfg.FS, d.path, text)
-	}
-	if err != nil {
-		d.cfg.Logger.Warn("cannot save the list of deleted tiered topics", "path", d.path, "error", err)
+	if err := d.dir.Store(sidecar.DeletedTieredTopics, deletedTopicsDocument{Version: 1, Topics: d.topics}); err != nil {
+		d.cfg.Logger.Warn("cannot save the list of deleted tiered topics", "path", d.path(), "error", err)
 		d.savedAt = time.Time{}
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -146,7 +147,7 @@ func TestCheckJournal(t *testing.T) {
 		"": true, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true,
 		written: false, strings.TrimSpace(written) + "\n": false, strings.Replace(written, "2:50", "3:50", 1): true,
 	} {
-		if err := vfs.Replace(w.fs, "/logs/"+journalName, []byte(content)); err != nil {
+		if err := vfs.Replace(w.fs, "/logs/"+sidecar.ISRJournal.Name, []byte(content)); err != nil {
 			t.Fatal(err)
 		}
 		if err := CheckJournal(w.fs, "/logs"); (err != nil) != corrupt || corrupt && !errors.Is(err, errCorruptJournal) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -37,9 +38,6 @@ type journaled struct {
 	partition *Partition
 	change    *core.Proposal
 }
-
-// journalName is the name of the journal file in each log directory.
-const journalName = "kvorum-isr-journal"
 
 func newJournal(ps *Partitions, fs vfs.FS) *journal {
 	return &journal{ps: ps, fs: fs, entries: map[string]map[partitionKey]journaled{}, written: map[string][]byte{}}
@@ -84,8 +82,8 @@ func (j *journal) read(dir string) {
 	if known {
 		return
 	}
-	path := j.fs.PathJoin(dir, journalName)
-	data, err := readJournal(j.fs, path)
+	path := j.fs.PathJoin(dir, sidecar.ISRJournal.Name)
+	data, err := readJournal(j.fs, dir)
 	read := map[partitionKey]journaled{}
 	if err == nil {
 		var changes map[partitionKey]*core.Proposal
@@ -194,7 +192,7 @@ func (j *journal) write(dir string) error {
 	if slices.Equal(data, was) || len(undecided) == 0 && was == nil {
 		return nil
 	}
-	if err := vfs.Replace(j.fs, j.fs.PathJoin(dir, journalName), data); err != nil {
+	if err := (sidecar.Dir{FS: j.fs, Path: dir}).Replace(sidecar.ISRJournal, data); err != nil {
 		return fmt.Errorf("write the ISR journal: %w", err)
 	}
 	j.mu.Lock()

@@ -46,7 +46,7 @@ func TestRestartedLeaderWaitsForProposedISRMember(t *testing.T) {
 		t.Fatalf("got high watermark %d, want %d", hw, end+2)
 	}
 	w.ps.journal.prune()
-	data, err := readJournal(w.fs, "/logs/"+journalName)
+	data, err := readJournal(w.fs, "/logs")
 	if err != nil || string(data) != "0\n0\n" {
 		t.Fatalf("got journal %q, %v; want no entries", data, err)
 	}
@@ -105,7 +105,7 @@ func TestRejectionRequiresJournalWrite(t *testing.T) {
 	if !w.ps.deliverResults(batch, rejected) || p.proposes(batch[p]) {
 		t.Fatal("the proposal is still pending")
 	}
-	if data, err := readJournal(w.fs, "/logs/"+journalName); err != nil || string(data) != "0\n0\n" {
+	if data, err := readJournal(w.fs, "/logs"); err != nil || string(data) != "0\n0\n" {
 		t.Fatalf("got journal %q, %v; want no entries", data, err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
@@ -26,23 +27,20 @@ import (
 //	3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077
 const journalVersion = "0"
 
-// maxJournal limits the file size. It allows for 200,000 partitions with an ISR of 5.
-const maxJournal = 64 << 20
-
 // errCorruptJournal is wrapped by every error about the content of the file.
 var errCorruptJournal = errors.New("corrupt file")
 
 // readJournal returns the content of the file, or nil if the file does not exist.
-func readJournal(fs vfs.FS, path string) ([]byte, error) {
-	data, err := vfs.ReadStart(fs, path, maxJournal+1)
+func readJournal(fs vfs.FS, dir string) ([]byte, error) {
+	data, err := sidecar.Dir{FS: fs, Path: dir}.Read(sidecar.ISRJournal)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if len(data) > maxJournal {
-		return nil, fmt.Errorf("%w: size exceeds the limit of %d bytes", errCorruptJournal, maxJournal)
+	if limit := sidecar.ISRJournal.MaxBytes; int64(len(data)) >= limit { // It allows for 200,000 partitions with an ISR of 5.
+		return nil, fmt.Errorf("%w: size reaches the limit of %d bytes", errCorruptJournal, limit)
 	}
 	if !bytes.HasSuffix(data, []byte("\n")) {
 		return []byte{}, fmt.Errorf("%w: the file is truncated", errCorruptJournal)
@@ -53,12 +51,12 @@ func readJournal(fs vfs.FS, path string) ([]byte, error) {
 // CheckJournal returns an error if the journal of a log directory is unreadable or corrupt. A missing journal is not an error. A broker with a
 // corrupt journal does not know which replicas it must wait for.
 func CheckJournal(fs vfs.FS, dir string) error {
-	data, err := readJournal(fs, fs.PathJoin(dir, journalName))
+	data, err := readJournal(fs, dir)
 	if err == nil {
 		_, err = parseJournal(data)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", journalName, err)
+		return fmt.Errorf("%s: %w", sidecar.ISRJournal.Name, err)
 	}
 	return nil
 }

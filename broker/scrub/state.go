@@ -9,20 +9,14 @@ import (
 
 	"kvorum/broker/replica"
 	"kvorum/broker/scrub/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
-const (
-	stateFile = "kvorum-scrub-state"
-	// maxStateBytes has space for more than a million replicas.
-	maxStateBytes = 256 << 20
-)
-
 // state holds one entry for each local replica, and stores the entries in a file.
 type state struct {
-	fs     vfs.FS
-	path   string
+	dir    sidecar.Dir
 	logger *slog.Logger
 	saving sync.Mutex // orders the writes of the file
 
@@ -36,14 +30,14 @@ type state struct {
 }
 
 func loadState(files vfs.FS, dir string, logger *slog.Logger) *state {
-	s := &state{fs: files, path: files.PathJoin(dir, stateFile), logger: logger, replicas: map[core.Key]*core.Replica{}}
+	s := &state{dir: sidecar.Dir{FS: files, Path: dir}, logger: logger, replicas: map[core.Key]*core.Replica{}}
 	var stored []core.Replica
-	data, err := vfs.ReadStart(files, s.path, maxStateBytes)
+	data, err := s.dir.Read(sidecar.ScrubState)
 	if err == nil {
 		stored, err = core.DecodeState(data)
 	}
 	if s.missing = errors.Is(err, fs.ErrNotExist); err != nil && !s.missing {
-		logger.Warn("cannot read the scrub state, scrubbing all replicas", "file", s.path, "error", err)
+		logger.Warn("cannot read the scrub state, scrubbing all replicas", "file", s.dir.At(sidecar.ScrubState.Name), "error", err)
 		s.lost, s.dirty = true, true
 	}
 	for _, r := range stored {
@@ -140,10 +134,10 @@ func (s *state) save() {
 	s.mu.Unlock()
 	data, err := core.EncodeState(all)
 	if err == nil {
-		err = vfs.Replace(s.fs, s.path, data)
+		err = s.dir.Replace(sidecar.ScrubState, data)
 	}
 	if err != nil {
-		s.logger.Warn("cannot save the scrub state", "file", s.path, "error", err)
+		s.logger.Warn("cannot save the scrub state", "file", s.dir.At(sidecar.ScrubState.Name), "error", err)
 		s.mu.Lock()
 		s.dirty = true
 		s.mu.Unlock()

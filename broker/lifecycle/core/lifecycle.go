@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -73,11 +75,7 @@ func New(cfg Config) *Lifecycle {
 	return &Lifecycle{cfg: cfg, epoch: kafka.NoBrokerEpoch, published: kafka.NoOffset}
 }
 
-// Bounds of the retry backoff, in milliseconds.
-const (
-	minBackoffMs = 100
-	maxBackoffMs = 1000
-)
+var retryBackoff = backoff.Schedule{Initial: 100 * time.Millisecond, Max: time.Second}
 
 // State returns the current lifecycle state.
 func (l *Lifecycle) State() State { return l.state }
@@ -179,7 +177,7 @@ func (l *Lifecycle) stepDecommissioned(nowMs int64, out *Effects) {
 
 func (l *Lifecycle) backOff(nowMs int64) {
 	l.failures++
-	l.dueMs = nowMs + min(maxBackoffMs, int64(minBackoffMs)<<min(l.failures-1, 4))
+	l.dueMs = nowMs + retryBackoff.Delay(l.failures).Milliseconds()
 }
 
 func (l *Lifecycle) stepPublished(ev Published) {

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"io/fs"
 	"strconv"
-	"strings"
 	"time"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -18,10 +18,6 @@ import (
 )
 
 const (
-	// filePrefix and the number of a metadata partition form the name of its checkpoint file. The files are not in a directory of their own, because Apache
-	// Kafka fails to start if a log directory contains an unknown directory. The prefix ends with a dot, because a broker takes any name that ends with a
-	// dash and a number for a partition.
-	filePrefix = "kvorum-remote-catalog."
 	// checkpointInterval is the time between background checkpoints.
 	checkpointInterval = 30 * time.Second
 	// bytesPerRecord limits write amplification: a background checkpoint replaces a file only after one new record for every so many of its bytes.
@@ -39,7 +35,7 @@ type savedState struct {
 }
 
 func (c *Catalogs) path(partition kafka.PartitionID) string {
-	return c.cfg.FS.PathJoin(c.cfg.Dir, filePrefix+strconv.Itoa(int(partition)))
+	return c.cfg.FS.PathJoin(c.cfg.Dir, sidecar.RemoteCatalog.With(strconv.Itoa(int(partition))))
 }
 
 func (c *Catalogs) checkpointPeriodically(ctx context.Context) {
@@ -88,7 +84,7 @@ func (c *Catalogs) checkpointFiles() (partitions []kafka.PartitionID) {
 		c.cfg.Logger.Warn("failed to list the remote segment catalog checkpoints", "error", err)
 	}
 	for _, name := range names {
-		if number, ok := strings.CutPrefix(name, filePrefix); ok {
+		if number, ok := sidecar.RemoteCatalog.Cut(name); ok {
 			if n, err := strconv.ParseUint(number, 10, 31); err == nil {
 				partitions = append(partitions, kafka.PartitionID(n))
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -69,7 +70,7 @@ func (c *Catalogs) topicProblems(topic *image.Topic) (problems []problem.Problem
 	}
 	if shards := c.allShards(); len(shards) > 0 {
 		if err := checkTopic(shards[0].source, topic); err != nil {
-			remedy := "run `kvorum topic restore " + Topic + "`, and do not remove the brokers' " + filePrefix + "* files; " +
+			remedy := "run `kvorum topic restore " + Topic + "`, and do not remove the brokers' " + sidecar.RemoteCatalog.Name + " files; " +
 				"if the topic cannot be restored, " + remedyAccept
 			if topic != nil {
 				remedy = fmt.Sprintf("save the topic's records, create it again with %d partitions, and produce each record to its original partition; then %s",

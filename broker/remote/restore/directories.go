@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/bounded/readall"
@@ -73,7 +73,7 @@ func inspect(node *config.Node) (*directories, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if digest, err := readall.File(d.path(format.RestoredFile)); !errors.Is(err, fs.ErrNotExist) {
+	if digest, err := readall.File(d.path(sidecar.Restored.Name)); !errors.Is(err, fs.ErrNotExist) {
 		d.Plan, d.done = string(digest), true
 		return d, err
 	}
@@ -141,7 +141,7 @@ func (d *directories) begin(digest string) error {
 
 // finish allows the node to start.
 func (d *directories) finish() error {
-	if err := nodedir.WriteFile(d.path(format.RestoredFile), []byte(d.Plan)); err != nil {
+	if err := nodedir.WriteFile(d.path(sidecar.Restored.Name), []byte(d.Plan)); err != nil {
 		return err
 	}
 	if err := os.Remove(d.path(nodedir.RestoringFile)); err != nil {

@@ -207,6 +207,8 @@ var (
 		IfLost:  "The broker scrubs all replicas again: immediately if the file is corrupt, and after about an hour if it is missing.",
 		Others:  Ignore,
 	})
+	// The catalog's files are not in a directory of their own, because Apache Kafka fails to start if a log directory contains an unknown directory. The number
+	// follows a dot, because a broker takes any name that ends with a dash and a number for a partition.
 	RemoteCatalog = define(File{
 		Name: "kvorum-remote-catalog.*", Place: InMetadataDir, Owner: "broker/remote/catalog", Format: Checked, Write: Replaced,
 		Purpose: "A checkpoint of one partition of `__remote_log_metadata`.",

@@ -23,9 +23,6 @@ const (
 // SuccessorName is the object, below the root of a source, that names the restored cluster that has taken over the source's segments.
 const SuccessorName = "successor"
 
-// RestoredFile marks a metadata log directory whose restore is complete. It holds the digest of the plan.
-const RestoredFile = "kvorum-restored"
-
 // Cluster identifies a cluster and its objects.
 type Cluster struct {
 	ID     string `json:"cluster_id"`

@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"kvorum/admin/storage"
-	"kvorum/broker/incarnation"
+	"kvorum/broker/storage/sidecar"
 	storagecmd "kvorum/cmd/kvorum/internal/cmd/storage"
 	"kvorum/cmd/kvorum/internal/configfile"
 	"kvorum/config"
@@ -89,7 +89,7 @@ func unformattedDirs(s *configfile.Settings, logger *slog.Logger) (fresh []strin
 }
 
 func usedByBroker(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, incarnation.FileName))
+	_, err := os.Stat(filepath.Join(dir, sidecar.Incarnation.Name))
 	return err == nil
 }
 
