@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
+	"kvorum/integration/sim/internal/leaderlog"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
@@ -416,20 +417,11 @@ func (b *Broker) serve(
 
 // respond checks the position of a fetch and reads the records below an offset.
 func (p *Replica) respond(fetchReq core.FetchRequest, upTo kafka.Offset) (a core.FetchResponse, records []byte) {
-	a.Diverging = kafka.EpochOffset{Epoch: kafka.NoEpoch}
-	a.HighWatermark, a.LogStart, a.LogEnd = p.Log.HighWatermark(), p.Log.LogStart(), p.Log.LogEnd()
-	if fetchReq.LastEpoch != kafka.NoEpoch {
-		switch e, end := p.Log.EpochEnd(fetchReq.LastEpoch); {
-		case e == kafka.NoEpoch || end == kafka.NoOffset:
-			a.OutOfRange = true
-			return a, nil
-		case e < fetchReq.LastEpoch || end < fetchReq.Offset:
-			a.Diverging = kafka.EpochOffset{Epoch: e, Offset: end}
-			p.w.Event("divergence reported")
-			return a, nil
-		}
+	a, ok := leaderlog.Check(p.Log, fetchReq.Offset, fetchReq.LastEpoch)
+	if a.Diverging.Epoch != kafka.NoEpoch {
+		p.w.Event("divergence reported")
 	}
-	if a.OutOfRange = fetchReq.Offset < a.LogStart || fetchReq.Offset > a.LogEnd; !a.OutOfRange && fetchReq.Offset < upTo {
+	if ok && fetchReq.Offset < upTo {
 		records = p.Read(fetchReq.Offset, upTo, p.w.fetchSize())
 		a.Records = len(records) > 0
 	}
@@ -458,17 +450,9 @@ func (p *Replica) addNote(fetchReq core.FetchRequest, a *core.FetchResponse, fol
 
 // Read returns complete batches starting at an offset.
 func (p *Replica) Read(from, upTo kafka.Offset, maxBytes int) []byte {
-	s, err := p.Log.Read(from, maxBytes, upTo, true)
+	data, err := leaderlog.Read(p.Log, from, upTo, maxBytes)
 	if err != nil {
 		p.w.Failf("ConsistentRead", "broker %d failed to read %s at offset %d: %v", p.Broker.ID, p.Name, from, err)
-	}
-	if s.Len() == 0 {
-		return nil
-	}
-	defer s.Release()
-	data, err := s.AppendTo(nil)
-	if err != nil {
-		panic(err)
 	}
 	return data
 }

@@ -7,9 +7,9 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/config"
+	"kvorum/integration/sim/internal/leaderlog"
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/batch"
 )
 
 const logDir = "/mirrored-0"
@@ -50,28 +50,7 @@ func (w *world) compact(l *storage.Log) {
 
 // read returns complete batches, and at least one if there is any.
 func (w *world) read(l *storage.Log, from kafka.Offset, maxBytes int) []byte {
-	slice, err := l.Read(from, maxBytes, l.LogEnd(), true)
+	data, err := leaderlog.ReadBatches(l, from, maxBytes)
 	w.must(err)
-	defer slice.Release()
-	data, err := slice.AppendTo(nil)
-	w.must(err)
-	n := 0
-	for v, err := range batch.All(data) {
-		if err == nil {
-			n += v.Size()
-		}
-	}
-	return data[:n]
-}
-
-// diverging returns the diverging epoch for a fetch request, or kafka.NoEpoch. It returns false if the log does not know the reader's last epoch.
-func diverging(l *storage.Log, offset kafka.Offset, lastEpoch kafka.LeaderEpoch) (kafka.EpochOffset, bool) {
-	if lastEpoch == kafka.NoEpoch {
-		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, true
-	}
-	epoch, end := l.EpochEnd(lastEpoch)
-	if epoch == kafka.NoEpoch || epoch == lastEpoch && end >= offset {
-		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, epoch != kafka.NoEpoch
-	}
-	return kafka.EpochOffset{Epoch: epoch, Offset: end}, true
+	return data
 }

@@ -3,12 +3,13 @@ package mirrored
 import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"kvorum/broker/deletion"
 	"kvorum/broker/mirroring"
 	"kvorum/broker/mirroring/core"
 	replicacore "kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
+	"kvorum/integration/sim/internal/leaderlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
@@ -39,13 +40,19 @@ func newReplica(w *world, id int) *replica {
 }
 
 // open recovers the log, which rebuilds the producer state. The broker's metadata may still lack the producer reset.
-func (r *replica) open() {
+func (r *replica) open(logStart kafka.Offset) {
 	w, reset := r.w, r.w.reset
 	if w.Chance(3) {
 		w.reset = kafka.ProducerReset{}
 	}
-	r.log = w.openLog(r.disk, r.log.LogStart())
+	r.log = w.openLog(r.disk, logStart)
 	w.reset = reset
+}
+
+// replace gives a follower an empty disk, and removes it from the ISR.
+func (r *replica) replace() {
+	*r = *newReplica(r.w, r.id)
+	r.assumeRole()
 }
 
 func (r *replica) assumeRole() {
@@ -139,8 +146,7 @@ func (r *replica) fetchFromSource(l core.Log) {
 }
 
 func (r *replica) append(records []byte) {
-	_, err := r.log.AppendFollower(records, r.w.Now)
-	r.w.must(err)
+	r.w.must(follower.Append(r.log, records, r.log.HighWatermark(), r.w.Now))
 }
 
 // seal seals the log. The in-sync followers have fetched up to offset fetched in this leader epoch.
@@ -193,44 +199,23 @@ func (r *replica) produce() {
 // follow sends one fetch request to the leader and applies the response.
 func (r *replica) follow() {
 	w, leader := r.w, r.w.leader.log
-	at := replicacore.Position{End: r.log.LogEnd(), HighWatermark: r.log.HighWatermark(), LogStart: r.log.LogStart(), LastEpoch: r.log.LatestEpoch()}
+	at := follower.PositionOf(r.log)
 	request, _ := r.follower.NextFetch(at)
-	response := replicacore.FetchResponse{HighWatermark: leader.HighWatermark(), LogStart: leader.LogStart(), LogEnd: leader.LogEnd()}
-	var known bool
-	response.Diverging, known = diverging(leader, request.Offset, request.LastEpoch)
-	response.OutOfRange = request.Offset < response.LogStart || !known || response.Diverging.Epoch == kafka.NoEpoch && request.Offset > response.LogEnd
-	response.Records = !response.OutOfRange && response.Diverging.Epoch == kafka.NoEpoch
-	change, ok := r.follower.HandleResponse(request, response, at, func(epoch kafka.LeaderEpoch) kafka.EpochOffset {
-		found, end := r.log.EpochEnd(epoch)
-		return kafka.EpochOffset{Epoch: found, Offset: end}
-	})
-	switch {
-	case !ok:
+	response, inRange := leaderlog.Check(leader, request.Offset, request.LastEpoch)
+	response.Records = inRange
+	change, ok := r.follower.HandleResponse(request, response, at, follower.EpochEndsOf(r.log))
+	if !ok {
 		return
-	case change.Restart:
-		w.must(r.log.TruncateFullyAndStartAt(change.To))
-	case change.Truncate:
-		w.must(r.log.TruncateTo(change.To))
-	case change.Append:
+	}
+	if change.Rebuild { // A power loss has removed records that replaced compacted ones. The model uses a new disk instead of a repair.
+		w.Event("replica rebuilt")
+		r.replace()
+		return
+	}
+	var records []byte
+	if change.Append {
 		r.fetched, r.inSync = request.Offset, r.inSync || request.Offset == response.LogEnd
-		r.appendFetched(w.read(leader, request.Offset, w.Rand.IntN(900)), change.UpToEpoch)
+		records = w.read(leader, request.Offset, w.Rand.IntN(900))
 	}
-	r.log.SetHighWatermark(max(r.log.HighWatermark(), change.HighWatermark))
-	if change.Note != nil {
-		_, err := r.log.LearnDeletions(*change.Note, deletion.FromLeader)
-		w.must(err)
-	}
-}
-
-// appendFetched appends batches as package replica does.
-func (r *replica) appendFetched(records []byte, upTo kafka.LeaderEpoch) {
-	for v, err := range batch.All(records) {
-		if r.w.must(err); v.Epoch() > upTo {
-			return
-		}
-		if v.BaseOffset() < r.log.LogEnd() && r.log.LogStart() == r.log.LogEnd() {
-			r.w.must(r.log.TruncateFullyAndStartAt(v.BaseOffset()))
-		}
-		r.append(v)
-	}
+	w.must(follower.ApplyChange(r.log, change, records, w.Now, func() { r.log.SetHighWatermark(max(r.log.HighWatermark(), change.HighWatermark)) }))
 }

@@ -5,6 +5,7 @@ import (
 
 	"kvorum/broker/mirroring/core"
 	"kvorum/broker/storage"
+	"kvorum/integration/sim/internal/leaderlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -111,14 +112,14 @@ func (s *source) deleteRecords() {
 func (s *source) fetch(request core.Request) (core.Response, bool) {
 	w := s.w
 	r := core.Response{LogStart: s.log.LogStart(), HighWatermark: s.log.HighWatermark(), DivergingEnd: kafka.NoOffset}
-	if !w.plan.NoEpochs && request.Offset >= r.LogStart {
-		at, known := diverging(s.log, request.Offset, request.LastEpoch)
-		if r.DivergingEnd = at.Offset; !known || at.Epoch != kafka.NoEpoch {
-			return r, known
-		}
+	if w.plan.NoEpochs || request.Offset < r.LogStart {
+		request.LastEpoch = kafka.NoEpoch
 	}
-	if request.Offset < r.LogStart || request.Offset > s.log.LogEnd() {
-		return r, false
+	if a, ok := leaderlog.Check(s.log, request.Offset, request.LastEpoch); !ok {
+		if !a.OutOfRange {
+			r.DivergingEnd = a.Diverging.Offset
+		}
+		return r, !a.OutOfRange
 	}
 	r.Records = w.read(s.log, request.Offset, w.Rand.IntN(600))
 	if w.Chance(8) { // The response ends inside a batch.

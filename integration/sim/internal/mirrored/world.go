@@ -86,6 +86,10 @@ func (w *world) settle(invariant string, done func() bool) {
 		w.step()
 	}
 	stop, _ := w.leader.mirror.Stopped()
+	for _, r := range w.replicas {
+		w.Tracef("replica %d has offsets %d to %d with high watermark %d and epochs %v", r.id, r.log.LogStart(), r.log.LogEnd(), r.log.HighWatermark(),
+			r.log.Layout().Epochs)
+	}
 	w.Failf(invariant, "the leader has offsets %d to %d with high watermark %d, and the source ends at %d; stop: %+v",
 		w.leader.log.LogStart(), w.leader.log.LogEnd(), w.leader.log.HighWatermark(), w.source.log.LogEnd(), stop)
 }
@@ -103,24 +107,24 @@ func (w *world) elect(leader *replica) {
 // inject starts a fault, unless the state of the partition rules it out.
 func (w *world) inject(f fault.Fault) {
 	r := w.replicas[f.A%len(w.replicas)]
+	w.Tracef("fault: %s, with replica %d", f.Kind, r.id)
 	switch {
 	case f.Kind == fault.MoveLeader && r.inSync:
 		w.Event("election while " + string(w.phase))
 		w.elect(r)
 	case f.Kind == fault.KillBroker:
 		w.Event("replica restarted")
-		if r.open(); r == w.leader {
+		if r.open(r.log.LogStart()); r == w.leader {
 			w.elect(r)
 		}
 	case f.Kind == fault.LosePower && r != w.leader:
 		w.Event("replica lost power")
 		r.disk, r.inSync = powerloss.Apply(w.Scheduler, r.disk), false
-		r.open()
+		r.open(0) // The checkpoint of the log start offset is lost too.
 		r.assumeRole()
 	case f.Kind == fault.LoseDisk && r != w.leader:
 		w.Event("replica replaced")
-		*r = *newReplica(w, r.id)
-		r.assumeRole()
+		r.replace()
 	case f.Kind == fault.CompactReplica && (!w.plan.Unclean || w.phase == mirror.Promoted):
 		w.Event("destination compacted")
 		w.compact(r.log)

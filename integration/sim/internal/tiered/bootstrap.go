@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	replica "kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -19,7 +20,7 @@ func (b *broker) bootstrap(t *task, requested replica.FetchRequest, required boo
 		return
 	}
 	t.pause()
-	if !b.follower.MayRestartAt(requested, b.position(), start.End) {
+	if !b.follower.MayRestartAt(requested, follower.PositionOf(b.log), start.End) {
 		return
 	}
 	b.w.must(b.log.RestartFromRemote(start))

@@ -148,7 +148,8 @@ func (w *world) untiered() string {
 func (w *world) leftovers() string {
 	layout := w.leader().log.Layout()
 	for _, s := range w.metadata.catalog.Sorted() {
-		if w.controller.image.config.Tiered && s.Last < layout.Start && s.Epochs[len(s.Epochs)-1].Epoch > layout.ProvenEpoch {
+		unproven := s.Epochs[len(s.Epochs)-1].Epoch > layout.ProvenEpoch || s.Last >= layout.ProvenStart && w.Count("log start damaged") > 0
+		if w.controller.image.config.Tiered && s.Last < layout.Start && unproven {
 			continue // The proof does not cover the segment, so it remains until the next one does or retention.ms expires it.
 		}
 		if s.State != core.CopyFinished || s.Last < layout.Start || !w.controller.image.config.Tiered {

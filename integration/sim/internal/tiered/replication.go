@@ -1,10 +1,11 @@
 package tiered
 
 import (
-	"kvorum/broker/deletion"
 	replica "kvorum/broker/replica/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
+	"kvorum/integration/sim/internal/leaderlog"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -80,16 +81,8 @@ func (b *broker) source() *broker {
 	return leader
 }
 
-func (b *broker) position() replica.Position {
-	return replica.Position{
-		End: b.log.LogEnd(), HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LastEpoch: b.log.LatestEpoch(), Tiered: b.log.Config().Tiered,
-		Empty: b.log.LocalStart() == b.log.LogEnd(), Note: b.log.DeletionNote(),
-	}
-}
-
 func (b *broker) epochEnd(epoch kafka.LeaderEpoch) kafka.EpochOffset {
-	found, end := b.log.EpochEnd(epoch)
-	return kafka.EpochOffset{Epoch: found, Offset: end}
+	return follower.EpochEndsOf(b.log)(epoch)
 }
 
 // fetch sends one fetch request and applies the response.
@@ -98,7 +91,7 @@ func (b *broker) fetch() {
 	if leader == nil || b.tasks[bootstrapTask] != nil {
 		return
 	}
-	w, at := b.w, b.position()
+	w, at := b.w, follower.PositionOf(b.log)
 	request, _ := b.follower.NextFetch(at)
 	response, records, moved := leader.serve(b.id, request)
 	optional := response.Records && !b.copiesAll && w.plan.FromLastTiered && replica.MaySkipTiered(response, at)
@@ -110,48 +103,27 @@ func (b *broker) fetch() {
 	if moved || !ok {
 		return
 	}
-	switch {
-	case change.Restart:
-		w.must(b.log.TruncateFullyAndStartAt(change.To))
-		w.Tracef("broker %d restarts its log at offset %d", b.id, change.To)
-	case change.Truncate:
-		if change.To < b.log.FirstSegmentBase() {
-			w.Event("truncation below the local start")
-		}
-		w.must(b.log.TruncateTo(change.To))
-		w.Tracef("broker %d truncates to offset %d and has %s", b.id, change.To, b.describe())
-	case change.Append:
-		_, err := b.log.AppendFollower(records, w.Now)
-		w.must(err)
+	if change.Truncate && change.To < b.log.FirstSegmentBase() {
+		w.Event("truncation below the local start")
+	}
+	w.must(follower.ApplyChange(b.log, change, records, w.Now, func() { b.log.SetHighWatermark(max(b.log.HighWatermark(), change.HighWatermark)) }))
+	if change.Truncate || change.Restart {
+		w.Tracef("broker %d truncates or restarts its log at offset %d and has %s", b.id, change.To, b.describe())
+		return
+	}
+	if change.Append {
 		b.maybeRoll()
 	}
-	b.log.SetHighWatermark(max(b.log.HighWatermark(), change.HighWatermark))
-	if change.Note != nil {
-		_, err := b.log.LearnDeletions(*change.Note, deletion.FromLeader)
-		w.must(err)
-	}
-	if !change.Truncate && !change.Restart {
-		b.copyPrefix(leader)
-	}
+	b.copyPrefix(leader)
 }
 
 // serve handles a follower's fetch request. moved means OFFSET_MOVED_TO_TIERED_STORAGE.
 func (b *broker) serve(from kafka.BrokerID, request replica.FetchRequest) (a replica.FetchResponse, records []byte, moved bool) {
-	a = replica.FetchResponse{
-		Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: b.log.HighWatermark(), LogStart: b.log.LogStart(), LogEnd: b.log.LogEnd(),
-	}
-	a.OutOfRange = request.Offset < a.LogStart || request.Offset > a.LogEnd
-	if request.LastEpoch != kafka.NoEpoch {
-		switch end := b.epochEnd(request.LastEpoch); {
-		case end.Epoch == kafka.NoEpoch || end.Offset == kafka.NoOffset:
-			a.OutOfRange = true
-		case end.Epoch < request.LastEpoch || end.Offset < request.Offset:
-			a.Diverging, a.OutOfRange = end, false
-			return a, nil, false
-		}
-	}
+	a, ok := leaderlog.Check(b.log, request.Offset, request.LastEpoch)
 	if a.OutOfRange {
 		a.Note = b.exchangeNotes(request, false)
+	}
+	if !ok {
 		return a, nil, false
 	}
 	if request.Offset < b.log.LocalStart() {
@@ -171,16 +143,7 @@ func (b *broker) serve(from kafka.BrokerID, request replica.FetchRequest) (a rep
 
 // read returns complete batches from the local log.
 func (b *broker) read(from kafka.Offset, maxBytes int) []byte {
-	slice, err := b.log.Read(from, maxBytes, b.log.LogEnd(), true)
+	data, err := leaderlog.ReadBatches(b.log, from, maxBytes)
 	b.w.must(err)
-	defer slice.Release()
-	data, err := slice.AppendTo(nil)
-	b.w.must(err)
-	n := 0
-	for v, err := range batch.All(data) {
-		if err == nil {
-			n += v.Size()
-		}
-	}
-	return data[:n]
+	return data
 }
