@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/web"
@@ -28,12 +28,12 @@ func loadBrokerConfigs(v *web.Request) (configform.Form, error) {
 		return nil, err
 	}
 	// A request to a broker that is down would be retried until it times out.
-	if responds, err := v.Cluster.Answers(v.Ctx, id); err != nil {
+	if responds, err := cluster.Responds(v.Ctx, v.Cluster, id); err != nil {
 		return nil, err
 	} else if !responds {
 		return nil, brokerUnavailable(v, id)
 	}
-	all, err := v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(id)))
+	all, err := cluster.DescribeConfigs(v.Ctx, v.Cluster, kmsg.ConfigResourceTypeBroker, string(markup.Number(id)))
 	if err != nil {
 		return nil, err
 	}
@@ -42,11 +42,11 @@ func loadBrokerConfigs(v *web.Request) (configform.Form, error) {
 
 // brokerUnavailable returns the error for a broker that is not registered or does not respond.
 func brokerUnavailable(v *web.Request, id int32) error {
-	all, err := v.Cluster.Brokers(v.Ctx)
+	all, err := cluster.Brokers(v.Ctx, v.Cluster)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(all, func(b admin.BrokerInfo) bool { return b.ID == id }) {
+	if !slices.ContainsFunc(all, func(b cluster.BrokerInfo) bool { return b.ID == id }) {
 		return web.NotFound(fmt.Errorf("broker %d not found", id))
 	}
 	return fmt.Errorf("describe the configs of broker %d: the broker is not responding", id)
@@ -146,7 +146,7 @@ func planBrokerConfigs(v *web.Request) (*web.Plan, error) {
 		if len(edits.Set)+len(edits.Remove) == 0 {
 			return nil
 		}
-		return web.RejectEdits(edits, v.Cluster.AlterBrokerConfigs(v.Ctx, id, edits.Set, edits.Remove, dryRun))
+		return web.RejectEdits(edits, cluster.AlterBrokerConfigs(v.Ctx, v.Cluster, id, edits.Set, edits.Remove, dryRun))
 	}
 	if err = web.InvalidEdits(edits); err == nil {
 		err = change(true)

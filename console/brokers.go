@@ -11,7 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/features"
+	"kvorum/admin/security"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/web"
@@ -41,13 +43,13 @@ const (
 
 // brokerStatus is a broker with its version, traffic and disks.
 type brokerStatus struct {
-	admin.BrokerActivity
+	cluster.BrokerActivity
 	// MetadataVersion is the latest metadata.version that the broker supports, or "" if it does not report one.
 	MetadataVersion string `json:"metadata_version"`
 	// The rates are records per second over trafficWindow. They are lower bounds if Unmeasured is positive.
-	ProducedRate   float64        `json:"produced_per_second"`
-	ReplicatedRate float64        `json:"replicated_per_second"`
-	LogDirs        []admin.LogDir `json:"log_dirs"`
+	ProducedRate   float64          `json:"produced_per_second"`
+	ReplicatedRate float64          `json:"replicated_per_second"`
+	LogDirs        []cluster.LogDir `json:"log_dirs"`
 }
 
 // brokerList is the data of the broker list. Problems explains the parts that could not be loaded.
@@ -78,12 +80,12 @@ func brokerID(v *web.Request) (int32, error) {
 // loadBrokerStatus loads the wanted brokers, or all brokers.
 func loadBrokerStatus(v *web.Request, wanted ...int32) (brokerList, error) {
 	list := brokerList{Brokers: []brokerStatus{}, Problems: map[string]string{}}
-	var dirs []admin.LogDir
+	var dirs []cluster.LogDir
 	var loading sync.WaitGroup
 	loading.Go(func() {
-		may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe) // LogDirs would report a denied request as a failed disk.
+		may, err := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationDescribe) // LogDirs would report a denied request as a failed disk.
 		if may {
-			dirs, err = v.Cluster.LogDirs(v.Ctx, wanted)
+			dirs, err = cluster.LogDirs(v.Ctx, v.Cluster, wanted)
 		}
 		if err != nil {
 			list.Problems[logDirsPart] = "Could not load the log directories: " + err.Error()
@@ -91,7 +93,7 @@ func loadBrokerStatus(v *web.Request, wanted ...int32) (brokerList, error) {
 			list.Problems[logDirsPart] = "Viewing log directories requires " + web.DescribeCluster + "."
 		}
 	})
-	all, err := v.Cluster.BrokerActivity(v.Ctx, time.Now().Add(-trafficWindow), wanted...)
+	all, err := cluster.Activity(v.Ctx, v.Cluster, time.Now().Add(-trafficWindow), wanted...)
 	versions := make([]string, len(all))
 	for i := range all {
 		if all[i].Answers() {
@@ -101,7 +103,7 @@ func loadBrokerStatus(v *web.Request, wanted ...int32) (brokerList, error) {
 	loading.Wait()
 	for i := range all {
 		b := brokerStatus{BrokerActivity: all[i], MetadataVersion: versions[i]}
-		b.LogDirs = slices.DeleteFunc(append([]admin.LogDir{}, dirs...), func(d admin.LogDir) bool { return d.Broker != b.ID })
+		b.LogDirs = slices.DeleteFunc(append([]cluster.LogDir{}, dirs...), func(d cluster.LogDir) bool { return d.Broker != b.ID })
 		for _, t := range b.Topics {
 			b.ProducedRate, b.ReplicatedRate = b.ProducedRate+perSecond(t.Produced), b.ReplicatedRate+perSecond(t.Replicated)
 		}
@@ -114,13 +116,13 @@ func perSecond(records int64) float64 { return float64(records) / trafficWindow.
 
 // supportedMetadataVersion returns the latest metadata.version that a broker supports, or "" if the broker does not report it.
 func supportedMetadataVersion(v *web.Request, address string) string {
-	resp, err := v.Access.Versions(v.Ctx, address)
+	resp, err := features.Versions(v.Ctx, v.Access, address)
 	if err != nil {
 		return ""
 	}
 	for _, f := range resp.SupportedFeatures {
 		if f.Name == "metadata.version" {
-			return admin.LevelOf(f.Name, f.MaxVersion).String()
+			return features.LevelOf(f.Name, f.MaxVersion).String()
 		}
 	}
 	return ""
@@ -168,7 +170,7 @@ func showBrokers(v *web.Request, list brokerList) markup.Part {
 	size, sizeComplete := int64(-1), true
 	for i := range list.Brokers {
 		b := &list.Brokers[i]
-		if b.State == admin.BrokerUp {
+		if b.State == cluster.BrokerUp {
 			up++
 		}
 		produced, unmeasured = produced+b.ProducedRate, unmeasured+b.Unmeasured
@@ -252,13 +254,13 @@ func brokerFigures() markup.Part {
 
 func (b *brokerStatus) stateBadges() markup.Part {
 	badges := markup.Parts{widget.Badge("good", string(b.State))}
-	if b.State != admin.BrokerUp {
+	if b.State != cluster.BrokerUp {
 		badges = markup.Parts{widget.Badge("bad", string(b.State))}
 	}
 	if b.OutOfSync > 0 {
 		badges = append(badges, markup.El("small", markup.El("span", markup.Class("warn"), widget.Grouped(b.OutOfSync), markup.Text(" out of sync"))))
 	}
-	if b.Answers() && slices.ContainsFunc(b.LogDirs, func(d admin.LogDir) bool { return d.Error != "" }) {
+	if b.Answers() && slices.ContainsFunc(b.LogDirs, func(d cluster.LogDir) bool { return d.Error != "" }) {
 		badges = append(badges, widget.Badge("bad", "log directory failed"))
 	}
 	return badges
@@ -279,15 +281,15 @@ func (b *brokerStatus) size() (total int64) {
 }
 
 // fullestDisk returns the log directory with the highest disk usage.
-func (b *brokerStatus) fullestDisk() admin.LogDir {
+func (b *brokerStatus) fullestDisk() cluster.LogDir {
 	if len(b.LogDirs) == 0 {
-		return admin.LogDir{}
+		return cluster.LogDir{}
 	}
-	return slices.MaxFunc(b.LogDirs, func(x, y admin.LogDir) int { return cmp.Compare(usedPercent(x), usedPercent(y)) })
+	return slices.MaxFunc(b.LogDirs, func(x, y cluster.LogDir) int { return cmp.Compare(usedPercent(x), usedPercent(y)) })
 }
 
 // usedPercent returns the used space of a log directory's disk, or -1 if it is unknown.
-func usedPercent(d admin.LogDir) int64 {
+func usedPercent(d cluster.LogDir) int64 {
 	if d.TotalBytes <= 0 || d.UsableBytes < 0 {
 		return -1
 	}
@@ -297,7 +299,7 @@ func usedPercent(d admin.LogDir) int64 {
 // fullDiskPercent is the disk usage above which a disk is highlighted.
 const fullDiskPercent = 90
 
-func diskUsage(d admin.LogDir) markup.Part {
+func diskUsage(d cluster.LogDir) markup.Part {
 	used, kind := usedPercent(d), "good"
 	if used < 0 {
 		return widget.NumberOrDash(used)
@@ -319,7 +321,7 @@ func recordRate(rate float64, unmeasured int) widget.Quantity {
 	return widget.Quantity{Text: markup.Text(text + "/s"), Value: int64(rate * trafficWindow.Seconds())}
 }
 
-func brokerDisksTable(v *web.Request, dirs []admin.LogDir) markup.Part {
+func brokerDisksTable(v *web.Request, dirs []cluster.LogDir) markup.Part {
 	var lines [][]markup.Part
 	for _, d := range dirs {
 		state, size, replicas := widget.Badge("good", "online"), d.Bytes, int64(d.Partitions)
@@ -338,7 +340,7 @@ func brokerDisksTable(v *web.Request, dirs []admin.LogDir) markup.Part {
 
 // hostedTopic is the traffic and disk usage of one broker's replicas of a topic. replicas and bytes are -1 if unknown.
 type hostedTopic struct {
-	admin.TopicActivity
+	cluster.TopicActivity
 	replicas, bytes int64
 }
 
@@ -353,7 +355,7 @@ func (b *brokerStatus) hostedTopics() (all []hostedTopic) {
 			at, found := index[t.Topic]
 			if !found {
 				at = len(all)
-				index[t.Topic], all = at, append(all, hostedTopic{TopicActivity: admin.TopicActivity{Topic: t.Topic}})
+				index[t.Topic], all = at, append(all, hostedTopic{TopicActivity: cluster.TopicActivity{Topic: t.Topic}})
 			}
 			h := &all[at]
 			h.replicas, h.bytes = max(h.replicas, 0)+int64(t.Partitions-t.Moving), max(h.bytes, 0)+t.Bytes

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/security"
 	"kvorum/config"
 	"kvorum/console/markup"
 	"kvorum/console/web"
@@ -115,7 +117,7 @@ type delegated struct {
 	ends      time.Time    // zero if it never expires
 
 	mu    sync.Mutex
-	token admin.Token
+	token security.Token
 	lease lease
 }
 
@@ -143,21 +145,21 @@ func (d *delegated) rejected(now time.Time) {
 }
 
 func (d *delegated) next(ctx context.Context) (life time.Duration, err error) {
-	cluster, err := admin.Connect(ctx, d.as)
+	c, err := admin.Connect(ctx, d.as)
 	if err != nil {
 		return 0, fmt.Errorf("certificate login failed: %w", err)
 	}
-	defer cluster.Close()
-	wanted := admin.NewToken{Owner: d.owner, Life: delegatedLife}
+	defer c.Close()
+	wanted := security.NewToken{Owner: d.owner, Life: delegatedLife}
 	if d.by != "" {
 		wanted.Renewers = []string{d.by} // A renewer is allowed to expire the token.
 	}
-	token, err := cluster.CreateToken(ctx, wanted)
+	token, err := security.CreateToken(ctx, c, wanted)
 	if err != nil {
 		return 0, fmt.Errorf("certificate login failed: %w", err)
 	}
 	d.token = token
-	_, _ = cluster.AwaitApplied(ctx)            // Brokers reject the token until they have it. If waiting fails, try the token anyway.
+	_, _ = cluster.AwaitApplied(ctx, c)         // Brokers reject the token until they have it. If waiting fails, try the token anyway.
 	return token.Expires.Sub(token.Issued), nil // Both times are from the controller's clock.
 }
 
@@ -170,8 +172,8 @@ func (d *delegated) end(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), pageTimeout)
 	defer cancel()
-	if cluster, err := admin.Connect(ctx, d.as); err == nil {
-		defer cluster.Close()
-		_, _ = cluster.ExpireToken(ctx, d.token.ID, 0)
+	if c, err := admin.Connect(ctx, d.as); err == nil {
+		defer c.Close()
+		_, _ = security.ExpireToken(ctx, c, d.token.ID, 0)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/console/markup"
 	"kvorum/console/timeline"
 	"kvorum/console/web"
@@ -21,7 +21,7 @@ import (
 const maxLogReaders = 2
 
 // readHistory calls do with the metadata log, as far back as the controllers retain it. The brokers supply the controllers' addresses.
-func readHistory(v *web.Request, do func(*admin.Metadata) error) error {
+func readHistory(v *web.Request, do func(*metadata.Log) error) error {
 	return consoleOf(v).logReadSlots.Do(v.Ctx, ownerOf(v.Request), func() error {
 		controllers, withheld, err := throughControllers(v)
 		if err != nil {
@@ -30,14 +30,14 @@ func readHistory(v *web.Request, do func(*admin.Metadata) error) error {
 		if withheld {
 			return kerr.ClusterAuthorizationFailed
 		}
-		return controllers.History(v.Ctx, do)
+		return metadata.History(v.Ctx, controllers, do)
 	})
 }
 
 // loadTimeline loads the metadata changes at or below the path ?node=, up to the position ?until=. It filters by the author ?who= and the text ?q=.
 func loadTimeline(v *web.Request) (t timeline.Page, err error) {
 	query := v.URL.Query()
-	err = readHistory(v, func(m *admin.Metadata) error {
+	err = readHistory(v, func(m *metadata.Log) error {
 		until, err := resolveOffset(m, cmp.Or(query.Get("until"), "now"))
 		if err != nil {
 			return err
@@ -50,7 +50,7 @@ func loadTimeline(v *web.Request) (t timeline.Page, err error) {
 }
 
 // resolveOffset converts a position to a log offset. If clock skew between controllers makes a time match several offsets, it returns the last one.
-func resolveOffset(m *admin.Metadata, text string) (kafka.Offset, error) {
+func resolveOffset(m *metadata.Log, text string) (kafka.Offset, error) {
 	offsets, err := m.When(text, time.Now())
 	if err != nil {
 		return 0, web.BadRequest(err)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/health"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -26,9 +28,9 @@ var clusterRoutes = web.Routes{
 
 // overview is the data of the cluster page.
 type overview struct {
-	Health *admin.Health      `json:"health"`
-	Info   *admin.ClusterInfo `json:"info"`
-	Disks  []admin.LogDir     `json:"log_dirs"`
+	Health *health.Report   `json:"health"`
+	Info   *cluster.Info    `json:"info"`
+	Disks  []cluster.LogDir `json:"log_dirs"`
 	// Problems explains the parts that the user is not authorized to see. Health is nil if it is one of them.
 	Problems map[string]string `json:"problems,omitempty"`
 
@@ -53,9 +55,9 @@ func loadOverview(v *web.Request) (o overview, err error) {
 	loading.Go(func() {
 		<-headStart.Done()
 		loading.Go(func() { o.Disks, disksErr = loadDiskUsage(v) })
-		o.Health, healthErr = v.Cluster.Health(v.Ctx)
+		o.Health, healthErr = health.Check(v.Ctx, v.Cluster)
 	})
-	if o.Info, infoErr = v.Cluster.Info(v.Ctx); infoErr == nil {
+	if o.Info, infoErr = cluster.Describe(v.Ctx, v.Cluster); infoErr == nil {
 		showPartial(v, func() markup.Part {
 			return markup.Parts{widget.State(widget.Badge("quiet", "checking"), markup.Text("The health check is still running.")),
 				clusterFigures(o.Info, "Loading…"), brokersTable(v.Paging("brokers"), o.Info.Brokers)}
@@ -78,12 +80,12 @@ func loadOverview(v *web.Request) (o overview, err error) {
 }
 
 // loadDiskUsage returns the log directories without their topics, or nil if the user is not authorized to see them.
-func loadDiskUsage(v *web.Request) ([]admin.LogDir, error) {
+func loadDiskUsage(v *web.Request) ([]cluster.LogDir, error) {
 	// LogDirs would report each denied request as a failed disk.
-	if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+	if may, err := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationDescribe); err != nil || !may {
 		return nil, err
 	}
-	disks, err := v.Cluster.LogDirs(v.Ctx, nil)
+	disks, err := cluster.LogDirs(v.Ctx, v.Cluster, nil)
 	for i := range disks {
 		disks[i].Topics = nil // Per-topic sizes are served at /topics.
 	}
@@ -113,10 +115,10 @@ func showHealth(o *overview) (how, findings markup.Parts) {
 }
 
 // clusterFigures renders the summary cards.
-func clusterFigures(info *admin.ClusterInfo, diskUsage markup.Text) markup.Part {
+func clusterFigures(info *cluster.Info, diskUsage markup.Text) markup.Part {
 	up := 0
 	for i := range info.Brokers {
-		if info.Brokers[i].State == admin.BrokerUp {
+		if info.Brokers[i].State == cluster.BrokerUp {
 			up++
 		}
 	}
@@ -151,12 +153,12 @@ func showOverview(v *web.Request, o overview) markup.Part {
 	}
 }
 
-func brokersTable(paging widget.Paging, brokers []admin.BrokerInfo) markup.Part {
+func brokersTable(paging widget.Paging, brokers []cluster.BrokerInfo) markup.Part {
 	var lines [][]markup.Part
 	for i := range brokers {
 		b := &brokers[i]
 		kind := "good"
-		if b.State != admin.BrokerUp {
+		if b.State != cluster.BrokerUp {
 			kind = "bad"
 		}
 		lines = append(lines, []markup.Part{widget.BrokerLink(b.ID), widget.Badge(kind, string(b.State)), markup.Text(b.Address()), widget.OrDash(b.Rack),
@@ -166,7 +168,7 @@ func brokersTable(paging widget.Paging, brokers []admin.BrokerInfo) markup.Part 
 		{Name: "Rack", Optional: true}, {Name: "Leaders", Number: true}, {Name: "Replicas", Number: true}}, lines)
 }
 
-func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
+func disksTable(paging widget.Paging, disks []cluster.LogDir) markup.Part {
 	var lines [][]markup.Part
 	for i := range disks {
 		d := &disks[i]
@@ -190,7 +192,7 @@ func disksTable(paging widget.Paging, disks []admin.LogDir) markup.Part {
 }
 
 // finding renders a health finding with its problem, impact and remedy.
-func finding(kind string, f admin.Finding) markup.Part {
+func finding(kind string, f health.Finding) markup.Part {
 	parts := markup.Parts{markup.El("h2", widget.Badge(kind, f.Of), markup.Text(f.Problem)), markup.El("p", widget.Prose(f.Meaning)),
 		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), widget.Prose(f.Remedy))}
 	if len(f.Partitions) > 0 {

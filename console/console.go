@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/config"
 	"kvorum/console/laghistory"
 	"kvorum/console/web"
@@ -70,7 +71,7 @@ type Options struct {
 	// AllowChanges allows users to make changes, subject to the cluster's authorization.
 	AllowChanges bool
 	// Remedies adds instructions for applying the remedies to the findings. If it is nil, findings are shown unchanged.
-	Remedies func([]admin.Finding)
+	Remedies func([]health.Finding)
 }
 
 // Console is the HTTP handler of the web UI and its API.

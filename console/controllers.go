@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/web"
 	"kvorum/security/login"
 )
@@ -28,7 +29,7 @@ func throughControllers(v *web.Request) (access admin.Access, withheld bool, err
 		return controllersWith(v, own), false, nil
 	}
 	asUser := controllersWith(v, cmp.Or(own, v.Access.Security))
-	if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationClusterAction); err != nil || !may {
+	if may, err := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationClusterAction); err != nil || !may {
 		return asUser, true, err
 	}
 	shared := controllersWith(v, consoleOf(v).options.ControllerSecurity)

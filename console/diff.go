@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 
-	"kvorum/admin"
 	"kvorum/admin/metadata"
 	"kvorum/console/changetext"
 	"kvorum/console/markup"
@@ -20,7 +19,7 @@ const shownDifferences = 1000
 
 // difference is the diff between the metadata at two positions of the log.
 type difference struct {
-	Differences []admin.Difference `json:"differences"`
+	Differences []metadata.Difference `json:"differences"`
 	// More is true if the list is truncated.
 	More bool `json:"more"`
 	// Summary describes the differences in sentences. A new or deleted topic takes one line, so it can be complete although Differences is not.
@@ -33,9 +32,9 @@ type difference struct {
 // is less than an hour old, it starts at the beginning of the log.
 func loadDifference(v *web.Request) (d difference, err error) {
 	query := v.URL.Query()
-	d.Differences = []admin.Difference{}
+	d.Differences = []metadata.Difference{}
 	summary := changetext.NewDiff(shownDifferences, widget.ConfigValue)
-	err = readHistory(v, func(m *admin.Metadata) error {
+	err = readHistory(v, func(m *metadata.Log) error {
 		var at [2]kafka.Offset
 		for i, text := range []string{cmp.Or(query.Get("before"), "@-1h"), cmp.Or(query.Get("after"), "now")} {
 			var err error
@@ -50,7 +49,7 @@ func loadDifference(v *web.Request) (d difference, err error) {
 		if err != nil {
 			return err
 		}
-		return admin.Diff(before, after, cmp.Or(query.Get("node"), "/"), func(one admin.Difference) error {
+		return metadata.Diff(before, after, cmp.Or(query.Get("node"), "/"), func(one metadata.Difference) error {
 			if d.More = len(d.Differences) == shownDifferences; !d.More {
 				d.Differences = append(d.Differences, one)
 			}
@@ -68,8 +67,8 @@ func loadDifference(v *web.Request) (d difference, err error) {
 }
 
 // beginning returns the last offset of the log's first batch, the earliest state that can be compared.
-func beginning(m *admin.Metadata) (kafka.Offset, error) {
-	for v, err := range m.Batches(0, admin.EndOfLog) {
+func beginning(m *metadata.Log) (kafka.Offset, error) {
+	for v, err := range m.Batches(0, metadata.EndOfLog) {
 		if err != nil {
 			return 0, err
 		}

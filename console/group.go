@@ -7,21 +7,21 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
 )
 
-func loadGroup(v *web.Request) (admin.Group, error) {
-	found, err := v.Cluster.DescribeGroups(v.Ctx, v.PathValue("group"))
+func loadGroup(v *web.Request) (groups.Group, error) {
+	found, err := groups.Describe(v.Ctx, v.Cluster, v.PathValue("group"))
 	if err != nil {
-		return admin.Group{}, err
+		return groups.Group{}, err
 	}
 	return found[0], nil
 }
 
-func showGroup(v *web.Request, g admin.Group) markup.Part {
+func showGroup(v *web.Request, g groups.Group) markup.Part {
 	name := v.PathValue("group")
 	how := markup.Parts{groupState(g.State)}
 	if n := len(g.Rebalances); n > 0 {
@@ -80,7 +80,7 @@ func planDeleteGroup(v *web.Request) (*web.Plan, error) {
 		}
 	}
 	p.Do = func(ctx context.Context) error {
-		if err := v.Cluster.DeleteGroups(ctx, name); err != nil {
+		if err := groups.Delete(ctx, v.Cluster, name); err != nil {
 			return err
 		}
 		consoleOf(v).lagHistory.Forget(name)
@@ -105,7 +105,7 @@ func groupState(name string) markup.Part {
 const shownPartitions = 50
 
 // membersTable renders each member's assigned partitions and lag.
-func membersTable(v *web.Request, g *admin.Group) markup.Part {
+func membersTable(v *web.Request, g *groups.Group) markup.Part {
 	lags, incomplete := map[string]int64{}, map[string]bool{}
 	for _, o := range g.Offsets {
 		incomplete[o.Member] = incomplete[o.Member] || o.Error != ""
@@ -145,8 +145,8 @@ func membersTable(v *web.Request, g *admin.Group) markup.Part {
 }
 
 // unassignedHint explains why no member of a share group has an assignment, if that is the case.
-func unassignedHint(g *admin.Group) markup.Part {
-	if g.GroupType != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m admin.GroupMember) bool { return m.Partitions > 0 }) {
+func unassignedHint(g *groups.Group) markup.Part {
+	if g.GroupType != "share" || len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m groups.Member) bool { return m.Partitions > 0 }) {
 		return markup.Parts{}
 	}
 	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created "+
@@ -154,7 +154,7 @@ func unassignedHint(g *admin.Group) markup.Part {
 		"`share.coordinator.state.topic.min.isr=1`."))
 }
 
-func offsetsTable(v *web.Request, g *admin.Group) markup.Part {
+func offsetsTable(v *web.Request, g *groups.Group) markup.Part {
 	maximum := int64(0)
 	for _, o := range g.Offsets {
 		maximum = max(maximum, o.Lag)
@@ -175,7 +175,7 @@ func offsetsTable(v *web.Request, g *admin.Group) markup.Part {
 		append(widget.TextColumns("Topic"), widget.NumberColumns("Partition", "Committed offset", "End offset", "Lag")...), lines)
 }
 
-func rebalancesTable(v *web.Request, all []admin.GroupRebalance) markup.Part {
+func rebalancesTable(v *web.Request, all []groups.Rebalance) markup.Part {
 	var lines [][]markup.Part
 	for _, r := range slices.Backward(all) {
 		lines = append(lines, []markup.Part{markup.Text(widget.Time(r.TimeMs)), markup.Text(r.Reason), markup.Number(r.Members), markup.Number(r.Epoch)})

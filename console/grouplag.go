@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/laghistory"
 	"kvorum/console/markup"
 	"kvorum/console/web"
@@ -16,7 +16,7 @@ var lagHistoryLimits = laghistory.Limits{Samples: maxSamples, Groups: 2500, Subs
 
 // visibleLag returns the lag history that the user may see, and explains why it is empty or shortened. The user must have described g in this request,
 // which proves the permission on the group and on the topics of its offsets.
-func visibleLag(v *web.Request, g *admin.Group) (points []laghistory.Point, why string) {
+func visibleLag(v *web.Request, g *groups.Group) (points []laghistory.Point, why string) {
 	withheld := false
 	if len(consoleOf(v).options.Login) == 0 { // The sampler has the same credentials as the user.
 		points = consoleOf(v).lagHistory.All(g.Name)
@@ -42,7 +42,7 @@ func visibleLag(v *web.Request, g *admin.Group) (points []laghistory.Point, why 
 }
 
 // lagChart renders the lag of a group over time. Its headline is the peak, because the page already shows the current lag.
-func lagChart(v *web.Request, g *admin.Group) markup.Part {
+func lagChart(v *web.Request, g *groups.Group) markup.Part {
 	points, why := visibleLag(v, g)
 	var parts markup.Parts
 	if len(points) >= 2 {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -32,7 +32,7 @@ const groupsPart = "groups"
 
 // groupList is one page of the group list.
 type groupList struct {
-	web.Rows[*admin.GroupSummary]
+	web.Rows[*groups.Summary]
 	// TotalLag is the lag of all groups that match the filter, on all pages. It is a lower bound if LagIncomplete is set.
 	TotalLag      int64 `json:"total_lag"`
 	LagIncomplete bool  `json:"lag_incomplete"`
@@ -48,28 +48,28 @@ var groupColumns = []widget.Column{
 	{Name: "Coordinator", Number: true, Optional: true}, {Name: "Members", Number: true}, {Name: "Lag", Number: true},
 }
 
-var groupOrders = web.Orders[admin.GroupSummary]{
-	"group": func(a, b *admin.GroupSummary) int { return strings.Compare(a.Name, b.Name) },
-	"state": func(a, b *admin.GroupSummary) int { return strings.Compare(a.State, b.State) },
-	"protocol": func(a, b *admin.GroupSummary) int {
+var groupOrders = web.Orders[groups.Summary]{
+	"group": func(a, b *groups.Summary) int { return strings.Compare(a.Name, b.Name) },
+	"state": func(a, b *groups.Summary) int { return strings.Compare(a.State, b.State) },
+	"protocol": func(a, b *groups.Summary) int {
 		return cmp.Compare(groupProtocol(a.GroupType, a.ProtocolType), groupProtocol(b.GroupType, b.ProtocolType))
 	},
-	"topics": func(a, b *admin.GroupSummary) int {
-		return slices.CompareFunc(a.Topics, b.Topics, func(a, b admin.GroupTopicLag) int { return strings.Compare(a.Topic, b.Topic) })
+	"topics": func(a, b *groups.Summary) int {
+		return slices.CompareFunc(a.Topics, b.Topics, func(a, b groups.TopicLag) int { return strings.Compare(a.Topic, b.Topic) })
 	},
-	"coordinator": func(a, b *admin.GroupSummary) int { return cmp.Compare(a.Coordinator, b.Coordinator) },
-	"members":     func(a, b *admin.GroupSummary) int { return cmp.Compare(a.Members, b.Members) },
-	"lag":         func(a, b *admin.GroupSummary) int { return cmp.Compare(a.TotalLag, b.TotalLag) },
+	"coordinator": func(a, b *groups.Summary) int { return cmp.Compare(a.Coordinator, b.Coordinator) },
+	"members":     func(a, b *groups.Summary) int { return cmp.Compare(a.Members, b.Members) },
+	"lag":         func(a, b *groups.Summary) int { return cmp.Compare(a.TotalLag, b.TotalLag) },
 }
 
 func loadGroups(v *web.Request) (list groupList, err error) {
-	found, err := v.Cluster.SummarizeGroups(v.Ctx)
+	found, err := groups.Summarize(v.Ctx, v.Cluster)
 	if err != nil && web.IsAPIRequest(v.Request) {
 		// A script can mistake a missing group for a deleted one, so the API waits for a coordinator failover, and fails if a broker stays unreachable.
-		if listed, err := v.Cluster.ListGroups(v.Ctx); listed == nil {
+		if listed, err := groups.List(v.Ctx, v.Cluster); listed == nil {
 			return list, err
 		}
-		found, err = v.Cluster.SummarizeGroups(v.Ctx)
+		found, err = groups.Summarize(v.Ctx, v.Cluster)
 	}
 	if err != nil {
 		if found == nil {
@@ -77,8 +77,8 @@ func loadGroups(v *web.Request) (list groupList, err error) {
 		}
 		list.LagIncomplete, list.Problems = true, map[string]string{groupsPart: incompleteGroups(err)}
 	}
-	found = web.Matching(v, found, func(g admin.GroupSummary) string { return g.Name })
-	all := make([]*admin.GroupSummary, len(found))
+	found = web.Matching(v, found, func(g groups.Summary) string { return g.Name })
+	all := make([]*groups.Summary, len(found))
 	for i := range found {
 		g := &found[i]
 		all[i], list.members = g, list.members+g.Members
@@ -122,7 +122,7 @@ func showGroups(v *web.Request, list groupList) markup.Part {
 // shownTopics is the maximum number of topics that are shown for a group in the list.
 const shownTopics = 3
 
-func groupCells(g *admin.GroupSummary) []markup.Part {
+func groupCells(g *groups.Summary) []markup.Part {
 	var topics markup.Parts
 	for i, t := range g.Topics[:min(len(g.Topics), shownTopics)] {
 		if i > 0 {

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -44,13 +46,13 @@ type sample struct {
 // chartHistory holds the samples of the last hours, oldest first.
 type chartHistory struct {
 	mu      sync.Mutex
-	last    *admin.Totals
+	last    *groups.Totals
 	served  *Served // node statistics at the time of last
 	samples []sample
 }
 
 // add records a sample from the cluster's totals and, if s is not nil, the node's statistics. The first call only sets the baseline.
-func (p *chartHistory) add(l *admin.Totals, s *Served) {
+func (p *chartHistory) add(l *groups.Totals, s *Served) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before, served := p.last, p.served
@@ -74,7 +76,7 @@ func (p *chartHistory) add(l *admin.Totals, s *Served) {
 }
 
 // written returns the number of records produced between two samples.
-func written(before, now *admin.Totals) (n int64) {
+func written(before, now *groups.Totals) (n int64) {
 	if now.UnavailablePartitions < before.UnavailablePartitions {
 		return 0 // The whole log of a partition that has come back would count as new records.
 	}
@@ -132,7 +134,7 @@ func (c *Console) collectSample(ctx context.Context, access admin.Access) {
 		return
 	}
 	defer cluster.Close()
-	l, err := cluster.Totals(ctx)
+	l, err := groups.SumOffsets(ctx, cluster)
 	if err != nil {
 		return
 	}
@@ -149,7 +151,7 @@ func (c *Console) collectSample(ctx context.Context, access admin.Access) {
 // visibleSamples returns the samples that the user may see. If Login is set, that requires the DESCRIBE permission on the cluster.
 func visibleSamples(v *web.Request) []sample {
 	if len(consoleOf(v).options.Login) > 0 {
-		if may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationDescribe); err != nil || !may {
+		if may, err := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationDescribe); err != nil || !may {
 			return []sample{}
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/migrate"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -33,10 +34,10 @@ type migrationStatus struct {
 func loadMigration(v *web.Request) (m migrationStatus, _ error) {
 	controllers, withheld, err := throughControllers(v)
 	if err == nil {
-		m.Progress, _, err = controllers.MigrationProgress(v.Ctx)
+		m.Progress, _, err = migrate.Progress(v.Ctx, controllers)
 	}
 	if err != nil {
-		m.onZooKeeper = errors.Is(err, admin.ErrOnZooKeeper)
+		m.onZooKeeper = errors.Is(err, failure.ErrOnZooKeeper)
 		if web.IsDenied(err) {
 			m.requires = web.DescribeCluster
 		} else if withheld && !controllers.ThroughBrokers {

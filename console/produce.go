@@ -8,7 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/records"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -29,10 +31,10 @@ func planProduce(v *web.Request) (*web.Plan, error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(headers)) {
 		value := headers[name]
-		record.Headers = append(record.Headers, admin.RecordHeader{Key: name, Value: &value})
+		record.Headers = append(record.Headers, records.Header{Key: name, Value: &value})
 		p.Steps = append(p.Steps, web.Step{What: "header " + name, After: &value})
 	}
-	how := &admin.Produce{Topic: topic, Partition: -1, Acks: "all", Compression: "none", MaxBytes: formBytes}
+	how := &records.Produce{Topic: topic, Partition: -1, Acks: "all", Compression: "none", MaxBytes: formBytes}
 	if text := v.Posted("partition"); text != "" {
 		id, err := strconv.ParseInt(text, 10, 32)
 		if err != nil || id < 0 {
@@ -42,7 +44,7 @@ func planProduce(v *web.Request) (*web.Plan, error) {
 		p.Steps = append(p.Steps, web.Step{What: "partition", After: &text})
 	}
 	p.Do = func(ctx context.Context) error {
-		written, err := v.Cluster.Write(ctx, how, record)
+		written, err := records.WriteOne(ctx, v.Cluster, how, record)
 		p.Then = fmt.Sprintf("%s?partition=%d&from=%d&produced", markup.Path("topics", topic, "records"), written.Partition, written.Offset)
 		return err
 	}
@@ -57,17 +59,15 @@ func planProduce(v *web.Request) (*web.Plan, error) {
 
 // isCompacted returns false if the topic's configs are unavailable, because producing requires no permission to read them.
 func isCompacted(v *web.Request, topic string) bool {
-	topics := v.Cluster.Topics()
-	defer topics.Close()
-	configs, _ := topics.Configs(v.Ctx, topic)
-	return slices.ContainsFunc(configs, func(c admin.BrokerConfig) bool {
+	configs, _ := topics.Configs(v.Ctx, v.Cluster, topic)
+	return slices.ContainsFunc(configs, func(c cluster.BrokerConfig) bool {
 		return c.Key == cleanupPolicyKey && strings.Contains(c.Value, "compact")
 	})
 }
 
 // addRecord encodes the posted value and key with their schemas. It adds steps that show them as a consumer would decode them.
-func addRecord(p *web.Plan, v *web.Request, topic string) (*admin.Record, error) {
-	record := &admin.Record{}
+func addRecord(p *web.Plan, v *web.Request, topic string) (*records.Record, error) {
+	record := &records.Record{}
 	for _, part := range []struct {
 		name string
 		to   *[]byte
@@ -76,7 +76,7 @@ func addRecord(p *web.Plan, v *web.Request, topic string) (*admin.Record, error)
 		if text == "" && part.name == "key" {
 			continue
 		}
-		created, err := v.Cluster.Encode(v.Ctx, topic, part.name == "key", text, v.Posted(part.name+"_schema"), v.Posted(part.name+"_message"))
+		created, err := records.Encode(v.Ctx, v.Cluster, topic, part.name == "key", text, v.Posted(part.name+"_schema"), v.Posted(part.name+"_message"))
 		if err != nil {
 			return nil, web.BadRequest(fmt.Errorf("%s: %w", part.name, err))
 		}

@@ -3,7 +3,7 @@ package console
 import (
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/quorum"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -20,13 +20,13 @@ var quorumRoutes = web.Routes{
 	},
 }
 
-func loadQuorum(v *web.Request) (*admin.QuorumStatus, error) {
+func loadQuorum(v *web.Request) (*quorum.Status, error) {
 	access := v.Access
 	access.ThroughBrokers = true
-	return access.Quorum(v.Ctx)
+	return quorum.Describe(v.Ctx, access)
 }
 
-func showQuorum(v *web.Request, s *admin.QuorumStatus) markup.Part {
+func showQuorum(v *web.Request, s *quorum.Status) markup.Part {
 	how := markup.Parts{widget.Badge("good", "healthy"), markup.Text("All controllers are caught up.")}
 	if err := s.Healthy(time.Now()); err != nil {
 		how = markup.Parts{widget.Badge("bad", "unhealthy"), markup.Text(err.Error() + ".")}
@@ -47,7 +47,7 @@ func quorumViews(v *web.Request) markup.Part {
 }
 
 // replicas renders the replication status of the metadata log.
-func replicas(paging widget.Paging, caption string, list []admin.QuorumReplica, s *admin.QuorumStatus) markup.Part {
+func replicas(paging widget.Paging, caption string, list []quorum.Replica, s *quorum.Status) markup.Part {
 	var lines [][]markup.Part
 	columns := []widget.Column{{Name: "Node"}, {Name: "State"}, {Name: "Log end offset", Number: true, Optional: true}, {Name: "Lag", Number: true},
 		{Name: "Last caught up", Number: true}}

@@ -3,7 +3,7 @@ package console
 import (
 	"fmt"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -16,15 +16,15 @@ var reassignmentRoutes = web.Routes{
 	},
 }
 
-func loadReassignments(v *web.Request) ([]admin.Moving, error) {
-	all, err := v.Cluster.Moves(v.Ctx)
+func loadReassignments(v *web.Request) ([]reassign.Moving, error) {
+	all, err := reassign.Moves(v.Ctx, v.Cluster)
 	if err != nil {
 		return nil, err
 	}
-	return all, v.Cluster.Measure(v.Ctx, all)
+	return all, reassign.Measure(v.Ctx, v.Cluster, all)
 }
 
-func showReassignments(v *web.Request, all []admin.Moving) markup.Part {
+func showReassignments(v *web.Request, all []reassign.Moving) markup.Part {
 	if len(all) == 0 {
 		return widget.Empty("No partitions are being reassigned. Start a reassignment with `kvorum partitions move` or `kvorum partitions balance`.",
 			widget.ButtonLink("See the balancer's plan", "/balancer"))

@@ -6,7 +6,7 @@ import (
 	"mime"
 	"net/http"
 
-	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/recordview"
 	"kvorum/console/web"
@@ -76,7 +76,7 @@ func (c *Console) downloadRecord(w http.ResponseWriter, r *http.Request) {
 			name, data = name+"-value.bin", raw.Value
 		case "record":
 			name += ".json"
-			data, err = appendJSONLine(nil, admin.RecordOf(raw))
+			data, err = appendJSONLine(nil, records.FromClient(raw))
 		default:
 			return web.BadRequest(fmt.Errorf("invalid record part %q: use key, value or record", part))
 		}

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"time"
 
-	"kvorum/admin"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
 	"kvorum/console/recordlist"
@@ -65,8 +65,8 @@ const (
 
 // recordPage is a page of records, latest first, and what was read to find them.
 type recordPage struct {
-	Records []admin.Record `json:"records"`
-	Report  *browse.Report `json:"report"`
+	Records []records.Record `json:"records"`
+	Report  *browse.Report   `json:"report"`
 
 	request *recordview.Request
 	invalid error // an error in the form, which replaces the records
@@ -147,7 +147,7 @@ func loadRecord(v *web.Request) (*recordview.Detail, error) {
 		}
 		return len(data)
 	}
-	return &recordview.Detail{Record: admin.RecordOf(decoded), KeyBytes: size(raw.Key), ValueBytes: size(raw.Value)}, nil
+	return &recordview.Detail{Record: records.FromClient(decoded), KeyBytes: size(raw.Key), ValueBytes: size(raw.Value)}, nil
 }
 
 func showRecord(v *web.Request, d *recordview.Detail) markup.Part {
@@ -164,7 +164,7 @@ func (c *Console) listRecords(w http.ResponseWriter, r *http.Request) {
 		c.failRead(w, r, web.BadRequest(err))
 		return
 	}
-	var records []admin.Record
+	var records []records.Record
 	var truncated bool
 	if _, err := c.withCluster(r, func(v *web.Request) (err error) {
 		records, truncated, err = recordlist.Load(v.Ctx, v.Cluster, q)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
 	"kvorum/console/recordview"
@@ -191,7 +192,7 @@ func (c *Console) searchRecords(w http.ResponseWriter, r *http.Request) {
 	c.streamEvents(w, r, maxRecordStreams, func(ctx context.Context, s *recordStream) error {
 		scan, err := browse.Start(ctx, s.cluster, &s.Query)
 		for done := false; err == nil && !done; {
-			records := []admin.Record{}
+			records := []records.Record{}
 			// The first event is sent after one round, so that a missing permission is still an HTTP status.
 			for due := time.Now().Add(progressInterval); !done; {
 				found, err := scan.Step(ctx)

@@ -8,14 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/offsets"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
 	"kvorum/internal/bounded/jsondoc"
 )
 
-func showSeek(v *web.Request, g admin.Group) markup.Part {
+func showSeek(v *web.Request, g groups.Group) markup.Part {
 	name := v.PathValue("group")
 	var warning markup.Part
 	if len(g.Members) > 0 {
@@ -35,14 +36,14 @@ func showSeek(v *web.Request, g admin.Group) markup.Part {
 // uses "offsets", so the previewed offsets are committed even if the end offsets have advanced since.
 func planSeek(v *web.Request) (*web.Plan, error) {
 	group := v.PathValue("group")
-	var to admin.SeekTo
+	var to groups.SeekTo
 	var topics []string
 	if text := v.Posted("offsets"); text != "" {
 		if err := jsondoc.Decode([]byte(text), &to.Listed); err != nil || len(to.Listed) == 0 {
 			return nil, web.BadRequest(fmt.Errorf("invalid offsets: expected {\"TOPIC\":{\"PARTITION\":OFFSET}}: %w", err))
 		}
 	} else {
-		at, err := admin.ParseOffsetAt(strings.TrimSpace(v.Posted("to")), time.Now())
+		at, err := offsets.ParsePosition(strings.TrimSpace(v.Posted("to")), time.Now())
 		if err != nil {
 			return nil, web.BadRequest(err)
 		}
@@ -52,7 +53,7 @@ func planSeek(v *web.Request) (*web.Plan, error) {
 			topics = nil
 		}
 	}
-	seeks, err := v.Cluster.PlanSeek(v.Ctx, group, topics, to)
+	seeks, err := groups.PlanReset(v.Ctx, v.Cluster, group, topics, to)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +71,7 @@ func planSeek(v *web.Request) (*web.Plan, error) {
 	}
 	text, err := json.Marshal(listed)
 	p.Fields = map[string]string{"offsets": string(text)}
-	p.Do = func(ctx context.Context) error { return v.Cluster.Seek(ctx, group, seeks) }
+	p.Do = func(ctx context.Context) error { return groups.ResetOffsets(ctx, v.Cluster, group, seeks) }
 	return p, err
 }
 

@@ -3,7 +3,7 @@ package console
 import (
 	"slices"
 
-	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -13,7 +13,7 @@ var tieringColumns = slices.Concat(widget.TextColumns("Partition"),
 	widget.NumberColumns("Local start offset", "Remote end offset", "Local size", "Remote size", "Upload lag"), widget.TextColumns("Error"))
 
 // tieringTable renders the local size, remote size and upload lag of each partition. It renders nothing for a topic that is not tiered.
-func tieringTable(v *web.Request, topic *admin.Topic) markup.Part {
+func tieringTable(v *web.Request, topic *topics.Topic) markup.Part {
 	var lines [][]markup.Part
 	for _, p := range topic.Partitions {
 		if t := p.Tiering; t != nil {

@@ -8,8 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/admin/mirrors"
+	"kvorum/admin/topics"
 	"kvorum/config"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
@@ -20,15 +21,15 @@ import (
 
 // topicDetails is everything about a topic except its records.
 type topicDetails struct {
-	admin.Topic
+	topics.Topic
 	topicFigures
 	// Mirror names the mirror that makes the topic read-only. It is also empty if the user may not describe the cluster.
 	Mirror string `json:"mirror,omitempty"`
 	// Groups lists the groups that consume the topic or have offsets for it.
-	Groups   []topicGroup        `json:"groups"`
-	Replicas []admin.ReplicaSize `json:"replicas"`
+	Groups   []topicGroup         `json:"groups"`
+	Replicas []topics.ReplicaSize `json:"replicas"`
 	// Effective lists all configs that apply to the topic, with their sources.
-	Effective []admin.BrokerConfig `json:"effective_configs"`
+	Effective []cluster.BrokerConfig `json:"effective_configs"`
 	// Problems explains the parts that are unavailable or incomplete.
 	Problems map[string]string `json:"problems,omitempty"`
 }
@@ -41,9 +42,7 @@ func loadEditable(v *web.Request) (d topicDetails, err error) {
 	if d.Topic, err = loadTopic(v); err != nil {
 		return d, err
 	}
-	topics := v.Cluster.Topics()
-	defer topics.Close()
-	if d.Effective, err = topics.Configs(v.Ctx, d.Name); web.IsDenied(err) {
+	if d.Effective, err = topics.Configs(v.Ctx, v.Cluster, d.Name); web.IsDenied(err) {
 		d.Problems = map[string]string{configsPart: "Viewing the configs requires the DESCRIBE_CONFIGS permission on the topic."}
 		return d, nil
 	}
@@ -61,17 +60,15 @@ func loadTopicDetails(v *web.Request) (topicDetails, error) {
 	if err != nil {
 		return d, err
 	}
-	topics := v.Cluster.Topics()
-	defer topics.Close()
 	// The copy shares its partitions with d, and each request sets different fields of them.
-	found := []admin.Topic{d.Topic}
+	found := []topics.Topic{d.Topic}
 	var groupsProblem string
 	var loading sync.WaitGroup
 	loading.Go(func() { d.Groups, groupsProblem = loadTopicGroups(v, d.Name) })
-	loading.Go(func() { topics.Offsets(v.Ctx, found) })
-	loading.Go(func() { topics.Tiers(v.Ctx, found) })
+	loading.Go(func() { topics.Offsets(v.Ctx, v.Cluster, found) })
+	loading.Go(func() { topics.Tiers(v.Ctx, v.Cluster, found) })
 	loading.Go(func() { d.Mirror = mirrors.ReadOnlyTopics(v.Ctx, v.Cluster)[d.Name] })
-	d.Replicas = topics.Sizes(v.Ctx, found)
+	d.Replicas = topics.Sizes(v.Ctx, v.Cluster, found)
 	loading.Wait()
 	if groupsProblem != "" {
 		if d.Problems == nil {
@@ -132,7 +129,7 @@ func partitionsTable(v *web.Request, d *topicDetails) markup.Part {
 		p, largest := &d.Partitions[i], int64(-1)
 		line := []markup.Part{markup.Number(p.ID)}
 		for _, id := range brokers {
-			at, found := slices.BinarySearchFunc(d.Replicas, admin.ReplicaSize{Partition: p.ID, Broker: id}, func(a, b admin.ReplicaSize) int {
+			at, found := slices.BinarySearchFunc(d.Replicas, topics.ReplicaSize{Partition: p.ID, Broker: id}, func(a, b topics.ReplicaSize) int {
 				return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Broker, b.Broker))
 			})
 			lag := int64(0)
@@ -157,7 +154,7 @@ func optional(n *int64, format func(int64) widget.Quantity) widget.Quantity {
 }
 
 // replicaOf renders the state of a partition's replica on a broker.
-func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
+func replicaOf(p *topics.Partition, broker int32, lag int64) markup.Part {
 	switch {
 	case !slices.Contains(p.Replicas, broker):
 		return markup.Parts{}
@@ -176,14 +173,14 @@ func replicaOf(p *admin.Partition, broker int32, lag int64) markup.Part {
 }
 
 // topicConfigTables renders the overrides of a topic, followed by the configs that it inherits.
-func topicConfigTables(v *web.Request, all []admin.BrokerConfig) markup.Part {
-	sourceOf := func(c admin.BrokerConfig) kmsg.ConfigSource {
+func topicConfigTables(v *web.Request, all []cluster.BrokerConfig) markup.Part {
+	sourceOf := func(c cluster.BrokerConfig) kmsg.ConfigSource {
 		source, _ := kmsg.ParseConfigSource(c.Source) // The result for an invalid name is UNKNOWN.
 		return source
 	}
 	all = slices.Clone(all)
 	// Kafka numbers the sources in order of precedence.
-	slices.SortStableFunc(all, func(a, b admin.BrokerConfig) int { return cmp.Compare(sourceOf(a), sourceOf(b)) })
+	slices.SortStableFunc(all, func(a, b cluster.BrokerConfig) int { return cmp.Compare(sourceOf(a), sourceOf(b)) })
 	var own, others [][]markup.Part
 	for _, c := range all {
 		from := cmp.Or(configform.SourceNames[sourceOf(c)], strings.ToLower(c.Source))
@@ -208,7 +205,7 @@ func topicConfigTables(v *web.Request, all []admin.BrokerConfig) markup.Part {
 }
 
 // kafkaDefault returns the default of a topic config, or "" if it is empty or unknown. BrokerConfig.Default omits a default that equals the value.
-func kafkaDefault(c admin.BrokerConfig) string {
+func kafkaDefault(c cluster.BrokerConfig) string {
 	if c.Source == kmsg.ConfigSourceDefaultConfig.String() {
 		return c.Value
 	}

@@ -13,20 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
+	"kvorum/admin/topics"
+	"kvorum/admin/undelete"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
 )
-
-func inTopics(do func(*admin.Topics) error) func(*web.Request) error {
-	return func(v *web.Request) error {
-		topics := v.Cluster.Topics()
-		defer topics.Close()
-		return do(topics)
-	}
-}
 
 // wasPartitions is the hidden field with the partition count that the edit form was rendered with.
 const wasPartitions = "partitions.was"
@@ -51,7 +45,7 @@ func createPlan(v *web.Request, edits *configform.Submission) (*web.Plan, error)
 		return nil, err
 	}
 	maps.Copy(configs, edits.Set)
-	topic := admin.NewTopic{Name: strings.TrimSpace(v.Posted("name")), Partitions: -1, ReplicationFactor: -1, Configs: configs}
+	topic := topics.NewTopic{Name: strings.TrimSpace(v.Posted("name")), Partitions: -1, ReplicationFactor: -1, Configs: configs}
 	p := &web.Plan{Title: "Create a topic", Button: "Create topic", Then: markup.Path("topics", topic.Name)}
 	p.Steps = append(p.Steps, web.Step{What: "topic", After: &topic.Name})
 	for _, n := range []struct {
@@ -75,7 +69,7 @@ func createPlan(v *web.Request, edits *configform.Submission) (*web.Plan, error)
 		p.Steps = append(p.Steps, web.Step{What: key, After: new(configs[key])})
 	}
 	create := func(dryRun bool) error {
-		return inTopics(func(t *admin.Topics) error { return t.Create(v.Ctx, []admin.NewTopic{topic}, dryRun) })(v)
+		return topics.Create(v.Ctx, v.Cluster, []topics.NewTopic{topic}, dryRun)
 	}
 	p.Do = func(context.Context) error { return create(false) }
 	switch err := create(true); web.KafkaErrorOf(err) {
@@ -136,18 +130,16 @@ func addTopicConfigs(p *web.Plan, v *web.Request, topic topicForm, edits *config
 		p.Warnings = append(p.Warnings, fmt.Sprintf("The replication factor is %d, so min.insync.replicas=%d makes writes with acks=all fail "+
 			"when a single replica is unavailable.", topic.replicationFactor, minISR))
 	}
-	change := func(dryRun bool) error {
-		return inTopics(func(t *admin.Topics) (err error) {
-			if len(edits.Set)+len(edits.Remove) > 0 {
-				err = web.RejectEdits(edits, t.AlterConfigs(v.Ctx, topic.Name, edits.Set, edits.Remove, dryRun))
+	change := func(dryRun bool) (err error) {
+		if len(edits.Set)+len(edits.Remove) > 0 {
+			err = web.RejectEdits(edits, topics.AlterConfigs(v.Ctx, v.Cluster, topic.Name, edits.Set, edits.Remove, dryRun))
+		}
+		if err == nil && total > topic.Partitions {
+			if err = topics.AddPartitions(v.Ctx, v.Cluster, topic.Name, int32(min(total, math.MaxInt32)), dryRun); err != nil {
+				err = web.InputError{Field: "partitions", Err: err}
 			}
-			if err == nil && total > topic.Partitions {
-				if err = t.AddPartitions(v.Ctx, topic.Name, int32(min(total, math.MaxInt32)), dryRun); err != nil {
-					err = web.InputError{Field: "partitions", Err: err}
-				}
-			}
-			return err
-		})(v)
+		}
+		return err
 	}
 	p.Do = func(context.Context) error { return v.AwaitApplied(change(false)) }
 	return change(true)
@@ -181,23 +173,20 @@ func planDelete(v *web.Request) (*web.Plan, error) {
 	if topic.Internal {
 		p.Warnings = []string{internalTopicWarning("Deleting", topic.Name)}
 	}
-	err = inTopics(func(t *admin.Topics) error {
-		if forecast, exists := t.ForecastRestore(v.Ctx, []string{topic.Name})[topic.Name]; exists {
-			p.Note = "This topic " + forecast.String() + "."
-			if forecast.Restorable == admin.FullyRestorable {
-				p.Note = strings.Replace(p.Note, forecast.Window.String(), widget.Duration(forecast.Window.Milliseconds()).String(), 1)
-			}
-			mayList, _ := v.Cluster.May(v.Ctx, kmsg.ACLOperationAlter) // This only selects the next page.
-			if mayList && forecast.Restorable == admin.FullyRestorable {
-				p.Then = "/deleted"
-			}
+	if forecast, exists := undelete.ForecastRestore(v.Ctx, v.Cluster, []string{topic.Name})[topic.Name]; exists {
+		p.Note = "This topic " + forecast.String() + "."
+		if forecast.Restorable == undelete.FullyRestorable {
+			p.Note = strings.Replace(p.Note, forecast.Window.String(), widget.Duration(forecast.Window.Milliseconds()).String(), 1)
 		}
-		return nil
-	})(v)
-	p.Do = func(ctx context.Context) error {
-		return inTopics(func(t *admin.Topics) error { return t.Delete(ctx, []string{topic.Name}) })(v)
+		mayList, _ := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationAlter) // This only selects the next page.
+		if mayList && forecast.Restorable == undelete.FullyRestorable {
+			p.Then = "/deleted"
+		}
 	}
-	return p, err
+	p.Do = func(ctx context.Context) error {
+		return topics.Delete(ctx, v.Cluster, []string{topic.Name})
+	}
+	return p, nil
 }
 
 func internalTopicWarning(verb, topic string) string {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -35,7 +35,7 @@ type topicFigures struct {
 	RetentionBytes *int64  `json:"retention_bytes"`
 }
 
-func (f *topicFigures) countRecords(partitions []admin.Partition) {
+func (f *topicFigures) countRecords(partitions []topics.Partition) {
 	f.Records = -1
 	for i := range partitions {
 		if p := &partitions[i]; p.Start != nil && p.End != nil {
@@ -46,7 +46,7 @@ func (f *topicFigures) countRecords(partitions []admin.Partition) {
 	}
 }
 
-func (f *topicFigures) sumSizes(partitions []admin.Partition, reported []admin.ReplicaSize) {
+func (f *topicFigures) sumSizes(partitions []topics.Partition, reported []topics.ReplicaSize) {
 	f.Bytes = -1
 	for _, r := range reported {
 		f.Bytes = max(f.Bytes, 0) + r.Bytes

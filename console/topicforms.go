@@ -12,7 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/undelete"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/web"
@@ -53,13 +54,14 @@ type newTopicForm struct {
 }
 
 func loadNewTopicForm(v *web.Request) (form newTopicForm, err error) {
-	brokers, err := v.Cluster.Brokers(v.Ctx)
+	brokers, err := cluster.Brokers(v.Ctx, v.Cluster)
 	if err != nil {
 		return form, err
 	}
-	var configs []admin.ConfigDescription
-	if i := slices.IndexFunc(brokers, func(b admin.BrokerInfo) bool { return b.State == admin.BrokerUp }); i >= 0 {
-		if configs, err = v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeBroker, string(markup.Number(brokers[i].ID))); err != nil && !web.IsDenied(err) {
+	var configs []cluster.ConfigDescription
+	if i := slices.IndexFunc(brokers, func(b cluster.BrokerInfo) bool { return b.State == cluster.BrokerUp }); i >= 0 {
+		configs, err = cluster.DescribeConfigs(v.Ctx, v.Cluster, kmsg.ConfigResourceTypeBroker, string(markup.Number(brokers[i].ID)))
+		if err != nil && !web.IsDenied(err) {
 			return form, err
 		}
 	}
@@ -105,7 +107,7 @@ func loadTopicForm(v *web.Request) (form topicForm, err error) {
 		return form, err
 	}
 	form = topicForm{Name: topic.Name, Partitions: len(topic.Partitions), internal: topic.Internal, replicationFactor: replicationFactor(&topic)}
-	configs, err := v.Cluster.DescribeConfigs(v.Ctx, kmsg.ConfigResourceTypeTopic, topic.Name)
+	configs, err := cluster.DescribeConfigs(v.Ctx, v.Cluster, kmsg.ConfigResourceTypeTopic, topic.Name)
 	if web.IsDenied(err) {
 		return form, nil
 	}
@@ -137,18 +139,18 @@ func topicEditor(v *web.Request, t topicForm, in web.Inputs, edits *configform.S
 		widget.Card("Configs", configs))
 }
 
-func loadDeleted(v *web.Request) ([]*admin.DeletedTopic, error) {
-	topics, err := v.Access.DeletedTopics(v.Ctx)
+func loadDeleted(v *web.Request) ([]*undelete.DeletedTopic, error) {
+	topics, err := undelete.DeletedTopics(v.Ctx, v.Access)
 	if errors.Is(err, io.EOF) {
 		err = nil // Apache Kafka brokers close the connection. They do not retain deleted topics.
 	}
 	if topics == nil {
-		topics = []*admin.DeletedTopic{}
+		topics = []*undelete.DeletedTopic{}
 	}
 	return topics, err
 }
 
-func showDeleted(v *web.Request, topics []*admin.DeletedTopic) markup.Part {
+func showDeleted(v *web.Request, topics []*undelete.DeletedTopic) markup.Part {
 	var rows [][]markup.Part
 	for _, t := range topics {
 		state := widget.Badge("good", "intact")
@@ -171,8 +173,8 @@ func showDeleted(v *web.Request, topics []*admin.DeletedTopic) markup.Part {
 
 // planRestore plans to restore a deleted topic. The field "as" gives it a new name, in case the original name is in use.
 func planRestore(v *web.Request) (*web.Plan, error) {
-	how := admin.Restoration{As: v.Posted("as"), DryRun: true}
-	t, err := v.Access.RestoreTopic(v.Ctx, v.PathValue("id"), how)
+	how := undelete.Restoration{As: v.Posted("as"), DryRun: true}
+	t, err := undelete.RestoreTopic(v.Ctx, v.Access, v.PathValue("id"), how)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +186,7 @@ func planRestore(v *web.Request) (*web.Plan, error) {
 	p.Steps = []web.Step{{What: "topic " + name, After: &now}}
 	p.Do = func(ctx context.Context) error {
 		how.DryRun = false
-		_, err := v.Access.RestoreTopic(ctx, v.PathValue("id"), how)
+		_, err := undelete.RestoreTopic(ctx, v.Access, v.PathValue("id"), how)
 		return err
 	}
 	return p, nil

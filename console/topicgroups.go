@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -24,17 +24,17 @@ type topicGroup struct {
 }
 
 // loadTopicGroups returns the groups of a topic, and the reason why some may be missing. Kafka has no request for that, so it examines all groups.
-func loadTopicGroups(v *web.Request, topic string) (groups []topicGroup, why string) {
+func loadTopicGroups(v *web.Request, topic string) (consumers []topicGroup, why string) {
 	ctx, cancel := context.WithTimeout(v.Ctx, topicGroupsTimeout)
 	defer cancel()
-	all, err := v.Cluster.SummarizeGroups(ctx)
+	all, err := groups.Summarize(ctx, v.Cluster)
 	if err != nil {
 		why = incompleteGroups(err)
 	}
 	if all == nil {
 		return nil, why
 	}
-	groups, failed := []topicGroup{}, []*admin.GroupSummary{}
+	consumers, failed := []topicGroup{}, []*groups.Summary{}
 	for i := range all {
 		g := &all[i]
 		if g.Error != "" {
@@ -42,7 +42,7 @@ func loadTopicGroups(v *web.Request, topic string) (groups []topicGroup, why str
 		}
 		for _, t := range g.Topics {
 			if t.Topic == topic {
-				groups = append(groups, topicGroup{g.Name, g.State, g.Members, t.Lag, t.Incomplete})
+				consumers = append(consumers, topicGroup{g.Name, g.State, g.Members, t.Lag, t.Incomplete})
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func loadTopicGroups(v *web.Request, topic string) (groups []topicGroup, why str
 		why = fmt.Sprintf("The list of groups may be incomplete, because %d of %d groups could not be described, such as %s: %s",
 			len(failed), len(all), failed[0].Name, failed[0].Error)
 	}
-	return groups, why
+	return consumers, why
 }
 
 func topicGroupsTable(v *web.Request, d *topicDetails) markup.Part {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -23,7 +23,7 @@ var topicRoutes = web.Routes{
 
 // listedTopic is a topic in the topic list.
 type listedTopic struct {
-	admin.Topic
+	topics.Topic
 	topicFigures
 }
 
@@ -80,14 +80,12 @@ func listsInternal(v *web.Request) bool {
 
 // loadTopics requests only the sort column for all topics, and the other figures for the topics on the page.
 func loadTopics(v *web.Request) (list topicList, err error) {
-	topics := v.Cluster.Topics()
-	defer topics.Close()
-	found, err := topics.List(v.Ctx, true)
+	found, err := topics.List(v.Ctx, v.Cluster, true)
 	if err != nil {
 		return list, err
 	}
 	all, internal := make([]*listedTopic, 0, len(found)), listsInternal(v)
-	for _, t := range web.Matching(v, found, func(t admin.Topic) string { return t.Name }) {
+	for _, t := range web.Matching(v, found, func(t topics.Topic) string { return t.Name }) {
 		if t.Internal && !internal {
 			list.hidden++
 		} else {
@@ -95,14 +93,14 @@ func loadTopics(v *web.Request) (list topicList, err error) {
 		}
 	}
 	sortSource := sortSources[v.Paging("").Sort]
-	list.addFigures(v, topics, all, sortSource)
+	list.addFigures(v, all, sortSource)
 	if list.Rows, err = topicOrders.Page(v, all); err != nil {
 		return list, err
 	}
 	var loading sync.WaitGroup
 	for source := fromOffsets; source <= fromConfigs; source++ {
 		if source != sortSource {
-			loading.Go(func() { list.addFigures(v, topics, list.Items, source) })
+			loading.Go(func() { list.addFigures(v, list.Items, source) })
 		}
 	}
 	loading.Wait()
@@ -110,27 +108,27 @@ func loadTopics(v *web.Request) (list topicList, err error) {
 }
 
 // addFigures loads the figures of one source. The sources write to different fields, so they can be loaded concurrently.
-func (list *topicList) addFigures(v *web.Request, topics *admin.Topics, listed []*listedTopic, source figureSource) {
-	plain, names := make([]admin.Topic, len(listed)), make([]string, len(listed))
+func (list *topicList) addFigures(v *web.Request, listed []*listedTopic, source figureSource) {
+	plain, names := make([]topics.Topic, len(listed)), make([]string, len(listed))
 	for i, t := range listed {
 		plain[i], names[i] = t.Topic, t.Name
 	}
 	switch source {
 	case fromOffsets:
-		topics.Offsets(v.Ctx, plain) // The copies share their partitions with listed.
+		topics.Offsets(v.Ctx, v.Cluster, plain) // The copies share their partitions with listed.
 		for _, t := range listed {
 			t.countRecords(t.Partitions)
 		}
 	case fromLogDirs:
-		replicas := make(map[string][]admin.ReplicaSize, len(listed))
-		for _, r := range topics.Sizes(v.Ctx, plain) {
+		replicas := make(map[string][]topics.ReplicaSize, len(listed))
+		for _, r := range topics.Sizes(v.Ctx, v.Cluster, plain) {
 			replicas[r.Topic] = append(replicas[r.Topic], r)
 		}
 		for _, t := range listed {
 			t.sumSizes(t.Partitions, replicas[t.Name])
 		}
 	case fromConfigs:
-		configs, err := topics.ConfigValues(v.Ctx, names, cleanupPolicyKey, retentionMsKey, retentionBytesKey)
+		configs, err := topics.ConfigValues(v.Ctx, v.Cluster, names, cleanupPolicyKey, retentionMsKey, retentionBytesKey)
 		if err != nil {
 			list.Problems = map[string]string{configsPart: "Cleanup policy and retention are unavailable: " + err.Error()}
 		}
@@ -185,7 +183,7 @@ func topicCells(t *listedTopic) []markup.Part {
 }
 
 // replicationFactor returns the largest number of replicas among the partitions of a topic.
-func replicationFactor(t *admin.Topic) (n int) {
+func replicationFactor(t *topics.Topic) (n int) {
 	for i := range t.Partitions {
 		n = max(n, len(t.Partitions[i].Replicas))
 	}
@@ -193,7 +191,7 @@ func replicationFactor(t *admin.Topic) (n int) {
 }
 
 // unhealthyPartitions counts the partitions of a topic that are offline and that are under-replicated.
-func unhealthyPartitions(t *admin.Topic) (leaderless, behind int) {
+func unhealthyPartitions(t *topics.Topic) (leaderless, behind int) {
 	for _, p := range t.Partitions {
 		if len(p.ISR) < len(p.Replicas) {
 			behind++
@@ -206,7 +204,7 @@ func unhealthyPartitions(t *admin.Topic) (leaderless, behind int) {
 }
 
 // stateOf renders a badge for the health of a topic's partitions.
-func stateOf(t *admin.Topic) markup.Part {
+func stateOf(t *topics.Topic) markup.Part {
 	switch leaderless, behind := unhealthyPartitions(t); {
 	case leaderless > 0:
 		return widget.Badge("bad", fmt.Sprintf("%d offline", leaderless))
@@ -217,10 +215,8 @@ func stateOf(t *admin.Topic) markup.Part {
 }
 
 // loadTopic loads the partitions of a topic, but not its configs.
-func loadTopic(v *web.Request) (admin.Topic, error) {
-	topics := v.Cluster.Topics()
-	defer topics.Close()
-	return topics.Metadata(v.Ctx, v.PathValue("topic"))
+func loadTopic(v *web.Request) (topics.Topic, error) {
+	return topics.Metadata(v.Ctx, v.Cluster, v.PathValue("topic"))
 }
 
 // changesAt returns the URL of the history of a metadata path.

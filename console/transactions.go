@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -34,15 +34,15 @@ var endedStates = []string{"Empty", "CompleteCommit", "CompleteAbort", "Dead"}
 // transactionList is the data of the transactions page. Problems explains the parts that are incomplete.
 type transactionList struct {
 	// Transactions lists the open transactions, oldest first, and then the other transactional IDs.
-	Transactions []transactionStatus        `json:"transactions"`
-	Hanging      []admin.HangingTransaction `json:"hanging"`
-	Problems     map[string]string          `json:"problems,omitempty"`
+	Transactions []transactionStatus    `json:"transactions"`
+	Hanging      []transactions.Hanging `json:"hanging"`
+	Problems     map[string]string      `json:"problems,omitempty"`
 }
 
 // transactionStatus is a transactional ID with its open transaction, if it has one.
 type transactionStatus struct {
-	admin.ListedTransaction
-	Open *admin.Transaction `json:"open"`
+	transactions.ListedTransaction
+	Open *transactions.Transaction `json:"open"`
 	// Hanging is set if the ID's producer has a hanging transaction.
 	Hanging bool `json:"hanging"`
 }
@@ -51,8 +51,8 @@ func loadTransactions(v *web.Request) (transactionList, error) {
 	list := transactionList{Problems: map[string]string{}}
 	var searchErr error
 	var searching sync.WaitGroup
-	searching.Go(func() { list.Hanging, searchErr = v.Cluster.HangingTransactions(v.Ctx) })
-	listed, err := v.Cluster.ListTransactions(v.Ctx)
+	searching.Go(func() { list.Hanging, searchErr = transactions.FindHanging(v.Ctx, v.Cluster) })
+	listed, err := transactions.List(v.Ctx, v.Cluster)
 	open, describeErr := describeOpen(v, listed)
 	searching.Wait()
 	if listed == nil {
@@ -68,7 +68,7 @@ func loadTransactions(v *web.Request) (transactionList, error) {
 	} else if searchErr != nil {
 		list.Problems[hangingPart] = "The search for hanging transactions is incomplete: " + briefly(searchErr)
 	}
-	list.Hanging, list.Transactions = append([]admin.HangingTransaction{}, list.Hanging...), []transactionStatus{}
+	list.Hanging, list.Transactions = append([]transactions.Hanging{}, list.Hanging...), []transactionStatus{}
 	hanging := map[int64]bool{}
 	for _, h := range list.Hanging {
 		hanging[h.ProducerID] = true
@@ -88,7 +88,7 @@ func loadTransactions(v *web.Request) (transactionList, error) {
 }
 
 // describeOpen describes the transactional IDs that have an open transaction.
-func describeOpen(v *web.Request, listed []admin.ListedTransaction) (map[string]*admin.Transaction, error) {
+func describeOpen(v *web.Request, listed []transactions.ListedTransaction) (map[string]*transactions.Transaction, error) {
 	var ids []string
 	for _, t := range listed {
 		if !slices.Contains(endedStates, t.State) {
@@ -98,8 +98,8 @@ func describeOpen(v *web.Request, listed []admin.ListedTransaction) (map[string]
 	if len(ids) == 0 {
 		return nil, nil // An empty list would describe all IDs.
 	}
-	described, err := v.Cluster.DescribeTransactions(v.Ctx, ids...)
-	open := map[string]*admin.Transaction{}
+	described, err := transactions.Describe(v.Ctx, v.Cluster, ids...)
+	open := map[string]*transactions.Transaction{}
 	for i := range described {
 		open[described[i].ID] = &described[i]
 	}
@@ -193,7 +193,7 @@ func wholeSeconds(ms int64) widget.Quantity {
 	return widget.Duration(ms - max(ms, 0)%1000)
 }
 
-func hangingTable(v *web.Request, all []admin.HangingTransaction, now time.Time) markup.Part {
+func hangingTable(v *web.Request, all []transactions.Hanging, now time.Time) markup.Part {
 	if len(all) == 0 {
 		return nil
 	}

@@ -22,7 +22,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/cmd/acl"
@@ -90,7 +90,7 @@ func run(ctx context.Context, args []string, vars env.Vars, stdin io.Reader, std
 	connect.WarnOfUnreachable(cmd)
 	err = cli.ExplainFlagSets(err)
 	var unhealthy exit.UnhealthyError
-	var failed admin.Failures
+	var failed failure.Failures
 	switch {
 	case err == nil, errors.Is(err, cli.ErrVersionPrinted):
 		return exit.OK

@@ -10,7 +10,9 @@ import (
 	"strings"
 
 	"kvorum/admin"
+	"kvorum/admin/offsets"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 )
 
 // Query selects records.
@@ -22,13 +24,13 @@ type Query struct {
 	Text string
 	// Plain restricts Text to a literal match in the decoded key or value.
 	Plain  bool
-	Filter admin.RecordFilter
+	Filter records.Filter
 	// Committed omits the records of open and aborted transactions.
 	Committed bool
 
 	// Cursor is where the scan starts. Without a cursor it starts at From, or at the end of the topic if From is nil.
 	Cursor Cursor
-	From   *admin.OffsetAt
+	From   *offsets.Position
 	// Forward specifies a scan toward newer records.
 	Forward bool
 	// Until, if set, is where a backward scan ends.
@@ -75,7 +77,7 @@ func open(ctx context.Context, c *admin.Cluster, q *Query) (*source, error) {
 
 // bounds returns the offsets of the selected partitions, with From resolved.
 func (s *source) bounds(ctx context.Context) ([]ranges.Bounds, error) {
-	at := admin.EndOfPartition
+	at := offsets.EndOfPartition
 	if s.From != nil {
 		at = *s.From
 	}
@@ -96,7 +98,7 @@ func (s *source) test(ctx context.Context, raw *ranges.Record) (matches, undecod
 	}
 	decoded := s.reader.Decode(ctx, raw)
 	if decoded != raw {
-		key, value := admin.SchemaNotes(decoded)
+		key, value := records.SchemaNotes(decoded)
 		undecoded = key.Problem != "" || value.Problem != ""
 	}
 	return (s.Text == "" || s.containsText(decoded) || decoded != raw && !s.Plain && s.containsText(raw)) && s.Filter.Matches(decoded), undecoded
@@ -118,9 +120,9 @@ func (s *source) containsText(r *ranges.Record) bool {
 }
 
 // retain returns a decoded copy of a record that shares no memory with the fetch response, and the size of the copy.
-func (s *source) retain(ctx context.Context, raw *ranges.Record) (admin.Record, int64) {
+func (s *source) retain(ctx context.Context, raw *ranges.Record) (records.Record, int64) {
 	decoded := s.reader.Decode(ctx, raw)
-	r := admin.RecordOf(decoded)
+	r := records.FromClient(decoded)
 	r.KeyBase64, r.ValueBase64 = bytes.Clone(r.KeyBase64), bytes.Clone(r.ValueBase64)
 	for i := range r.Headers {
 		h := &r.Headers[i]

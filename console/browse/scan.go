@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 )
 
 const (
@@ -137,7 +138,7 @@ func (s *Scan) unread() []*partition {
 }
 
 // Step reads one round of windows and returns the next records of the page, if any. After an error the scan is as it was before the call.
-func (s *Scan) Step(ctx context.Context) ([]admin.Record, error) {
+func (s *Scan) Step(ctx context.Context) ([]records.Record, error) {
 	unread := s.unread()
 	unread = unread[:min(len(unread), roundPartitions)]
 	windows, wanted := map[int32]*window{}, make([]ranges.Range, len(unread))
@@ -189,8 +190,8 @@ func (s *Scan) fitPage() {
 }
 
 // release removes the first n pending matches and returns their records.
-func (s *Scan) release(n int) []admin.Record {
-	records := make([]admin.Record, n)
+func (s *Scan) release(n int) []records.Record {
+	records := make([]records.Record, n)
 	for i, m := range s.pending[:n] {
 		records[i] = m.record
 		s.pageBytes += m.size
@@ -201,8 +202,8 @@ func (s *Scan) release(n int) []admin.Record {
 
 // Page steps until the page is complete, and returns its records in scan order. If stop returns true first, Page returns the matches found so far.
 // Their order relative to the next page is then not guaranteed, but no record is skipped or repeated.
-func (s *Scan) Page(ctx context.Context, stop func(scanned Counts) bool) ([]admin.Record, error) {
-	records := []admin.Record{}
+func (s *Scan) Page(ctx context.Context, stop func(scanned Counts) bool) ([]records.Record, error) {
+	records := []records.Record{}
 	for !s.Done() {
 		found, err := s.Step(ctx)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 )
 
 const (
@@ -26,7 +27,7 @@ type Tail struct {
 // Update is what a tail found in one poll.
 type Update struct {
 	// Records holds the latest matches, at most Query.Limit, latest first.
-	Records []admin.Record `json:"records"`
+	Records []records.Record `json:"records"`
 	// Dropped is the number of other matches.
 	Dropped int64 `json:"dropped"`
 	// Skipped is the number of offsets that were not read, because the tail was too far behind or they were deleted or unreadable.
@@ -53,7 +54,7 @@ func (t *Tail) Poll(ctx context.Context) (*Update, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &Update{Records: []admin.Record{}, Cursor: t.scope.newCursor(len(bounds))}
+	u := &Update{Records: []records.Record{}, Cursor: t.scope.newCursor(len(bounds))}
 	var wanted []ranges.Range
 	index := map[int32]int{}
 	for i, b := range bounds {

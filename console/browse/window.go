@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"kvorum/admin"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 )
 
 const (
@@ -53,7 +53,7 @@ type mark struct {
 
 // match is a record that the query selects.
 type match struct {
-	record    admin.Record
+	record    records.Record
 	size      int64  // bytes in memory
 	own       Counts // the record's share of the scanned counts
 	partition *partition

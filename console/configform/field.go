@@ -13,7 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/security"
 	"kvorum/config"
 	"kvorum/config/configdef"
 )
@@ -42,7 +43,7 @@ type Field struct {
 type Form []Field
 
 // ForTopic returns the form for the configs of an existing topic.
-func ForTopic(all []admin.ConfigDescription) Form {
+func ForTopic(all []cluster.ConfigDescription) Form {
 	form := Form{}
 	for i := range all {
 		form = append(form, fieldOf(&all[i], config.ScopeTopic, kmsg.ConfigSourceDynamicTopicConfig))
@@ -51,7 +52,7 @@ func ForTopic(all []admin.ConfigDescription) Form {
 }
 
 // ForBroker returns all configs of a broker, including the ones that are not Dynamic.
-func ForBroker(all []admin.ConfigDescription) Form {
+func ForBroker(all []cluster.ConfigDescription) Form {
 	form := Form{}
 	for i := range all {
 		d := all[i]
@@ -68,8 +69,8 @@ func ForBroker(all []admin.ConfigDescription) Form {
 
 // ownSource returns the source that sets a broker config under its own name. Brokers report the source of the first synonym instead, so an override of
 // log.retention.ms would make log.retention.hours appear to be overridden too.
-func ownSource(d *admin.ConfigDescription) kmsg.ConfigSource {
-	if i := slices.IndexFunc(d.Synonyms, func(s admin.ConfigSynonym) bool { return s.Key == d.Key }); i >= 0 {
+func ownSource(d *cluster.ConfigDescription) kmsg.ConfigSource {
+	if i := slices.IndexFunc(d.Synonyms, func(s cluster.ConfigSynonym) bool { return s.Key == d.Key }); i >= 0 {
 		return d.Synonyms[i].Source
 	}
 	if len(d.Synonyms) > 0 && d.Value == nil && !d.Sensitive {
@@ -94,7 +95,7 @@ func (form Form) inheritFromSynonyms(names []config.Fallback) {
 
 // ForNewTopic returns the form for a topic that does not exist yet. Kafka has no request that describes such a topic, so the fields come from the config
 // registry, and their inherited values from the configs of a broker. broker is nil if the principal may not describe them.
-func ForNewTopic(broker []admin.ConfigDescription) Form {
+func ForNewTopic(broker []cluster.ConfigDescription) Form {
 	form := Form{}
 	for _, key := range config.Keys(config.ScopeTopic) {
 		if key.Internal || key.OnlyIfSet {
@@ -105,7 +106,7 @@ func ForNewTopic(broker []admin.ConfigDescription) Form {
 			f.Value, f.Source = f.Default, kmsg.ConfigSourceDefaultConfig
 		}
 		for _, fallback := range key.Fallback {
-			i := slices.IndexFunc(broker, func(d admin.ConfigDescription) bool { return d.Key == fallback.Name && d.Value != nil })
+			i := slices.IndexFunc(broker, func(d cluster.ConfigDescription) bool { return d.Key == fallback.Name && d.Value != nil })
 			if i >= 0 {
 				f.Value, f.Source = new(convert(*broker[i].Value, fallback.Name, f.Name)), broker[i].Source
 				break
@@ -152,7 +153,7 @@ var (
 )
 
 // ForQuota returns the form for the limits of an entity. If q has no entity, the form has the limits of all entity types.
-func ForQuota(q admin.Quota) Form {
+func ForQuota(q security.Quota) Form {
 	var form Form
 	if q.IP == "" {
 		form = append(form, quotaFields...)
@@ -180,7 +181,7 @@ func (form Form) index(name string) int {
 }
 
 // fieldOf converts a config of a resource whose own overrides have the source own. The registry supplies what the cluster does not report.
-func fieldOf(d *admin.ConfigDescription, scope config.Scope, own kmsg.ConfigSource) Field {
+func fieldOf(d *cluster.ConfigDescription, scope config.Scope, own kmsg.ConfigSource) Field {
 	var f Field
 	if key, _ := config.Lookup(scope, d.Key); key != nil {
 		f = fieldFromRegistry(d.Key, key)

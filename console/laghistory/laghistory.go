@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 )
 
 // Limits bounds the memory of a History: about 8 bytes for each sample of each group, and 60 bytes for each subscription.
@@ -67,16 +67,16 @@ func New(limits Limits) *History { return &History{limits: limits, groups: map[k
 
 // Record adds a sample, unless the clock has moved back to before the latest one. If complete is set, groups lists every group, and the history of
 // any other group is discarded, because that group was deleted.
-func (h *History) Record(timeMs int64, groups []admin.GroupSummary, complete bool) {
+func (h *History) Record(timeMs int64, summaries []groups.Summary, complete bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if n := len(h.times); n > 0 && timeMs <= h.times[n-1] {
 		return // Visible depends on the order of the times.
 	}
 	h.times = appendBounded(h.times, timeMs, h.limits.Samples)
-	listed := make(map[key]bool, len(groups))
-	for i := range groups {
-		listed[keyOf(groups[i].Name)] = true
+	listed := make(map[key]bool, len(summaries))
+	for i := range summaries {
+		listed[keyOf(summaries[i].Name)] = true
 	}
 	for name, s := range h.groups {
 		s.values = appendBounded(s.values, 0, h.limits.Samples)
@@ -87,17 +87,17 @@ func (h *History) Record(timeMs int64, groups []admin.GroupSummary, complete boo
 			h.remove(name)
 		}
 	}
-	groups = slices.Clone(groups)
-	slices.SortStableFunc(groups, func(a, b admin.GroupSummary) int { return cmp.Compare(b.TotalLag, a.TotalLag) })
-	for i := range groups {
-		if groups[i].Error == "" {
-			h.add(timeMs, &groups[i])
+	summaries = slices.Clone(summaries)
+	slices.SortStableFunc(summaries, func(a, b groups.Summary) int { return cmp.Compare(b.TotalLag, a.TotalLag) })
+	for i := range summaries {
+		if summaries[i].Error == "" {
+			h.add(timeMs, &summaries[i])
 		}
 	}
 }
 
 // add sets the latest value of a group, if the limits allow it.
-func (h *History) add(timeMs int64, g *admin.GroupSummary) {
+func (h *History) add(timeMs int64, g *groups.Summary) {
 	name := keyOf(g.Name)
 	s, tracked := h.groups[name]
 	if !tracked {

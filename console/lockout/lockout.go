@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 )
 
 const (
@@ -23,13 +23,13 @@ const (
 )
 
 // clusterResource is the resource whose ACLs decide who can manage ACLs and act as a node.
-var clusterResource = admin.ACLResource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral}
+var clusterResource = security.ACLResource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral}
 
 // Cluster is the authorization state before a change.
 type Cluster struct {
-	ACLs []admin.ACL
+	ACLs []security.ACL
 	// Authorizer is nil if the brokers do not report super.users and allow.everyone.if.no.acl.found.
-	Authorizer *admin.Authorizer
+	Authorizer *security.Authorizer
 	// Operator is the principal that makes the change, or "" if it is unknown.
 	Operator string
 }
@@ -49,9 +49,9 @@ func (c client) String() string {
 }
 
 // ChangeACLs returns the warnings for creating and deleting ACLs.
-func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
+func (c Cluster) ChangeACLs(created, deleted []security.ACL) (warnings []string) {
 	before := onCluster(c.ACLs)
-	after := slices.DeleteFunc(slices.Concat(before, onCluster(created)), func(a admin.ACL) bool { return slices.Contains(deleted, a) })
+	after := slices.DeleteFunc(slices.Concat(before, onCluster(created)), func(a security.ACL) bool { return slices.Contains(deleted, a) })
 	if len(before) == 0 && len(after) > 0 && (c.Authorizer == nil || c.Authorizer.AllowEveryone) {
 		warnings = append(warnings, "This is the first ACL on the cluster resource, so allow.everyone.if.no.acl.found stops applying to it. "+
 			"Nodes and operators that are not super users are locked out unless an ACL allows them CLUSTER_ACTION and ALTER, respectively.")
@@ -86,7 +86,7 @@ func (c Cluster) ChangeACLs(created, deleted []admin.ACL) (warnings []string) {
 
 // affected returns the clients whose permissions a change can affect. A wildcard or a CIDR range in a changed ACL stands for each principal or host
 // in the existing ACLs.
-func (c Cluster) affected(changed, existing []admin.ACL) (all []client) {
+func (c Cluster) affected(changed, existing []security.ACL) (all []client) {
 	for _, change := range changed {
 		for _, a := range append(slices.Clone(existing), change) {
 			who := client{change.Principal, change.Host}
@@ -114,7 +114,7 @@ func (c Cluster) ChangeCredentials(user string) (warnings []string) {
 	principal, acls := "User:"+user, onCluster(c.ACLs)
 	allowed := func(operation kmsg.ACLOperation) bool {
 		return c.allows(acls, client{principal, anyHost}, operation) ||
-			slices.ContainsFunc(acls, func(a admin.ACL) bool { return c.allows(acls, client{principal, a.Host}, operation) })
+			slices.ContainsFunc(acls, func(a security.ACL) bool { return c.allows(acls, client{principal, a.Host}, operation) })
 	}
 	switch {
 	case principal == c.Operator:
@@ -131,15 +131,15 @@ func (c Cluster) ChangeCredentials(user string) (warnings []string) {
 	return warnings
 }
 
-func (c Cluster) allows(acls []admin.ACL, who client, operation kmsg.ACLOperation) bool {
+func (c Cluster) allows(acls []security.ACL, who client, operation kmsg.ACLOperation) bool {
 	if who.host == anyHost {
 		who.host = "" // a host that no ACL names
 	} else if hosts, err := netip.ParsePrefix(who.host); err == nil {
 		who.host = hosts.Masked().Addr().String()
 	}
-	return c.Authorizer.Rule(acls, who.principal, who.host, []admin.ACL{{ACLResource: clusterResource, Operation: operation}})[0].Allowed
+	return c.Authorizer.Rule(acls, who.principal, who.host, []security.ACL{{ACLResource: clusterResource, Operation: operation}})[0].Allowed
 }
 
-func onCluster(all []admin.ACL) []admin.ACL {
-	return slices.DeleteFunc(slices.Clone(all), func(a admin.ACL) bool { return a.Type != kmsg.ACLResourceTypeCluster })
+func onCluster(all []security.ACL) []security.ACL {
+	return slices.DeleteFunc(slices.Clone(all), func(a security.ACL) bool { return a.Type != kmsg.ACLResourceTypeCluster })
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/recordview"
 )
@@ -44,12 +45,12 @@ func Parse(topic string, values url.Values, now time.Time) (*browse.Query, error
 //
 // Load fails if records after the start position, or else within Depth, are unreadable. A search without a start position then continues in the older
 // records. That part never fails, because clients rely on a search to succeed if the latest records are readable.
-func Load(ctx context.Context, c *admin.Cluster, q *browse.Query) (records []admin.Record, truncated bool, err error) {
+func Load(ctx context.Context, c *admin.Cluster, q *browse.Query) (found []records.Record, truncated bool, err error) {
 	scan, err := browse.Start(ctx, c, q)
 	if err != nil {
 		return nil, false, err
 	}
-	if records, err = scan.Page(ctx, stopAfter(scanTime)); err != nil {
+	if found, err = scan.Page(ctx, stopAfter(scanTime)); err != nil {
 		return nil, false, err
 	}
 	report := scan.Report()
@@ -58,18 +59,18 @@ func Load(ctx context.Context, c *admin.Cluster, q *browse.Query) (records []adm
 	}
 	truncated = report.State == browse.Scanning
 	if q.From == nil && q.Filtered() && report.State == browse.Finished {
-		var older []admin.Record
+		var older []records.Record
 		older, truncated = searchOlder(ctx, scan)
-		records = append(records, older...)
+		found = append(found, older...)
 	}
 	if !q.Forward {
-		slices.Reverse(records)
+		slices.Reverse(found)
 	}
-	return records, truncated, nil
+	return found, truncated, nil
 }
 
 // searchOlder continues a scan beyond Depth.
-func searchOlder(ctx context.Context, scan *browse.Scan) (records []admin.Record, truncated bool) {
+func searchOlder(ctx context.Context, scan *browse.Scan) (records []records.Record, truncated bool) {
 	ctx, cancel := context.WithTimeout(ctx, 2*olderTime) // A broker that hangs must not use up the time of the whole request.
 	defer cancel()
 	scan.IgnoreDepth()

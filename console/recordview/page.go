@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
@@ -48,7 +48,7 @@ func (r *Request) Form() markup.Part {
 }
 
 // Results renders a page of records, which must be latest first, with its controls. records.js takes over from here for searches and live tails.
-func (r *Request) Results(records []admin.Record, report *browse.Report) markup.Part {
+func (r *Request) Results(records []records.Record, report *browse.Report) markup.Part {
 	attrs := markup.Parts{markup.A("id", "records"), markup.A("data-state", string(report.State)), markup.Local("data-tail", r.link("/tail"))}
 	if r.Filtered() {
 		attrs = append(attrs, markup.A("data-search", ""))

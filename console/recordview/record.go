@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
@@ -21,7 +21,7 @@ const (
 )
 
 // Rows renders a table row for each record.
-func Rows(records []admin.Record) markup.Part {
+func Rows(records []records.Record) markup.Part {
 	var rows markup.Parts
 	for _, r := range records {
 		var headers []string
@@ -45,7 +45,7 @@ func Rows(records []admin.Record) markup.Part {
 	return rows
 }
 
-func pathOf(r *admin.Record) string {
+func pathOf(r *records.Record) string {
 	return markup.Path("topics", r.Topic, "records", strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10))
 }
 
@@ -88,7 +88,7 @@ func ellipsis(size int) string { return " … (" + widget.Size(int64(size)).Stri
 
 // Detail is one record with the stored sizes of its key and value, which are -1 for null.
 type Detail struct {
-	admin.Record
+	records.Record
 	KeyBytes   int `json:"key_bytes"`
 	ValueBytes int `json:"value_bytes"`
 }

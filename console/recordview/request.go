@@ -11,7 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
 	"kvorum/console/browse"
 	"kvorum/console/markup"
 )
@@ -67,7 +68,7 @@ func (r *Request) parseStart(now time.Time) error {
 	if text == "" {
 		return nil
 	}
-	at, err := admin.ParseOffsetAt(text, now)
+	at, err := offsets.ParsePosition(text, now)
 	r.From, r.Forward = &at, true
 	return err
 }
@@ -93,7 +94,7 @@ func (r *Request) parseFilters() (err error) {
 	if len(terms) > maxFilters || slices.ContainsFunc(append(terms, r.Text), func(t string) bool { return len(t) > maxTermBytes }) {
 		return FormError{fmt.Errorf("the search is too large: use at most %d filters, and at most %d bytes in each field", maxFilters, maxTermBytes)}
 	}
-	if r.Filter, err = admin.ParseRecordFilter(terms); err != nil {
+	if r.Filter, err = records.ParseFilter(terms); err != nil {
 		return FormError{fmt.Errorf("invalid filter %w", err)}
 	}
 	return nil

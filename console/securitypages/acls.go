@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -34,11 +34,11 @@ var aclResourceTypes = []kmsg.ACLResourceType{
 // they contain line breaks or invalid characters.
 type listedACL struct {
 	ID string `json:"id"`
-	admin.ACL
+	security.ACL
 }
 
 // ACLID returns the path segment that identifies an ACL. Kafka's ACLs have no ID that a client can see.
-func ACLID(a admin.ACL) string {
+func ACLID(a security.ACL) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %q %d %q %q %d %d", a.Type, a.Name, a.Pattern, a.Principal, a.Host, a.Operation, a.Permission))
 	return hex.EncodeToString(sum[:16])
 }
@@ -61,12 +61,12 @@ var aclOrders = web.Orders[listedACL]{
 }
 
 func loadACLs(v *web.Request) (list aclList, err error) {
-	all, err := v.Cluster.ACLs(v.Ctx, admin.ACL{})
+	all, err := security.ACLs(v.Ctx, v.Cluster, security.ACL{})
 	if list.Authorizer = !errors.Is(err, kerr.SecurityDisabled); err != nil && list.Authorizer {
 		return list, err
 	}
 	listed := []*listedACL{}
-	for _, a := range web.Matching(v, all, admin.ACL.String) {
+	for _, a := range web.Matching(v, all, security.ACL.String) {
 		listed = append(listed, &listedACL{ACL: a})
 	}
 	list.Rows, err = aclOrders.Page(v, listed)
@@ -101,23 +101,23 @@ func showACLs(v *web.Request, list aclList) markup.Part {
 }
 
 // findACL returns the ACL in the request's path.
-func findACL(v *web.Request, all []admin.ACL) (admin.ACL, error) {
-	i := slices.IndexFunc(all, func(a admin.ACL) bool { return ACLID(a) == v.PathValue("acl") })
+func findACL(v *web.Request, all []security.ACL) (security.ACL, error) {
+	i := slices.IndexFunc(all, func(a security.ACL) bool { return ACLID(a) == v.PathValue("acl") })
 	if i < 0 {
-		return admin.ACL{}, web.NotFound(errors.New("ACL not found: it may have been changed or deleted"))
+		return security.ACL{}, web.NotFound(errors.New("ACL not found: it may have been changed or deleted"))
 	}
 	return all[i], nil
 }
 
-func loadACL(v *web.Request) (admin.ACL, error) {
-	all, err := v.Cluster.ACLs(v.Ctx, admin.ACL{})
+func loadACL(v *web.Request) (security.ACL, error) {
+	all, err := security.ACLs(v.Ctx, v.Cluster, security.ACL{})
 	if err != nil {
-		return admin.ACL{}, err
+		return security.ACL{}, err
 	}
 	return findACL(v, all)
 }
 
-func showACL(v *web.Request, a admin.ACL) markup.Part {
+func showACL(v *web.Request, a security.ACL) markup.Part {
 	return aclEditor(v, web.Inputs{Values: url.Values{
 		"principal": {a.Principal}, "host": {a.Host}, "permission": {a.Permission.String()}, "operation": {a.Operation.String()},
 		"resource_type": {a.Type.String()}, "resource": {a.Name}, "pattern": {a.Pattern.String()},
@@ -128,7 +128,7 @@ func showACL(v *web.Request, a admin.ACL) markup.Part {
 func loadACLOperations(*web.Request) (map[kmsg.ACLResourceType][]kmsg.ACLOperation, error) {
 	operations := map[kmsg.ACLResourceType][]kmsg.ACLOperation{}
 	for _, kind := range aclResourceTypes {
-		operations[kind] = admin.ACLOperations(kind)
+		operations[kind] = security.ACLOperations(kind)
 	}
 	return operations, nil
 }
@@ -143,7 +143,7 @@ func aclEditor(v *web.Request, in web.Inputs) markup.Part {
 	var applicable markup.Parts // configs.js hides the operations that do not apply to the selected resource type.
 	for _, kind := range aclResourceTypes {
 		var names []string
-		for _, o := range admin.ACLOperations(kind) {
+		for _, o := range security.ACLOperations(kind) {
 			if names = append(names, o.String()); !slices.Contains(operations, o.String()) {
 				operations = append(operations, o.String())
 			}
@@ -166,14 +166,14 @@ func aclEditor(v *web.Request, in web.Inputs) markup.Part {
 }
 
 // postedACLs returns one ACL for each operation in a submitted form. A name is not trimmed if the replaced ACL has exactly that name.
-func postedACLs(v *web.Request, replaced admin.ACL) (all []admin.ACL, err error) {
+func postedACLs(v *web.Request, replaced security.ACL) (all []security.ACL, err error) {
 	text := func(field, was string) string {
 		if v.Posted(field) == was {
 			return was
 		}
 		return strings.TrimSpace(v.Posted(field))
 	}
-	a := admin.ACL{Principal: text("principal", replaced.Principal), Host: cmp.Or(text("host", replaced.Host), "*")}
+	a := security.ACL{Principal: text("principal", replaced.Principal), Host: cmp.Or(text("host", replaced.Host), "*")}
 	if kind, name, _ := strings.Cut(a.Principal, ":"); kind == "" || name == "" {
 		return nil, web.InvalidInput("principal", fmt.Errorf("invalid principal %q: must have the form User:NAME", a.Principal))
 	}
@@ -188,7 +188,7 @@ func postedACLs(v *web.Request, replaced admin.ACL) (all []admin.ACL, err error)
 	if a.ACLResource, err = postedResource(v, text("resource", replaced.Name)); err != nil {
 		return nil, err
 	}
-	valid := admin.ACLOperations(a.Type)
+	valid := security.ACLOperations(a.Type)
 	for _, name := range v.PostForm["operation"] {
 		if a.Operation, err = kmsg.ParseACLOperation(name); err != nil || !slices.Contains(valid, a.Operation) {
 			return nil, web.InvalidInput("operation", fmt.Errorf("invalid operation %q for a resource of type %s: must be one of %v", name, a.Type, valid))
@@ -214,12 +214,12 @@ func parseACLHost(host string) (string, error) {
 	return host, nil
 }
 
-func postedResource(v *web.Request, name string) (r admin.ACLResource, err error) {
+func postedResource(v *web.Request, name string) (r security.ACLResource, err error) {
 	if r.Type, err = postedConstant(v, "resource_type", aclResourceTypes...); err != nil {
 		return r, err
 	}
 	if r.Type == kmsg.ACLResourceTypeCluster {
-		return admin.ParseACLResource("cluster")
+		return security.ParseACLResource("cluster")
 	}
 	if r.Pattern, err = postedConstant(v, "pattern", kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed); err != nil {
 		return r, err
@@ -252,13 +252,13 @@ func planSaveACLs(v *web.Request) (*web.Plan, error) {
 		return nil, err
 	}
 	p := &web.Plan{Title: "Create an ACL", Button: "Create"}
-	var replaced admin.ACL
-	var deleted []admin.ACL
+	var replaced security.ACL
+	var deleted []security.ACL
 	if v.PathValue("acl") != "" {
 		if replaced, err = findACL(v, state.ACLs); err != nil {
 			return nil, err
 		}
-		p.Title, p.Button, deleted = "Edit an ACL", "Apply changes", []admin.ACL{replaced}
+		p.Title, p.Button, deleted = "Edit an ACL", "Apply changes", []security.ACL{replaced}
 	}
 	wanted, err := postedACLs(v, replaced)
 	if err != nil {
@@ -267,7 +267,7 @@ func planSaveACLs(v *web.Request) (*web.Plan, error) {
 	if slices.Contains(wanted, replaced) {
 		deleted = nil
 	}
-	created := slices.DeleteFunc(wanted, func(a admin.ACL) bool { return slices.Contains(state.ACLs, a) })
+	created := slices.DeleteFunc(wanted, func(a security.ACL) bool { return slices.Contains(state.ACLs, a) })
 	p.Warnings = state.ChangeACLs(created, deleted)
 	return p, addACLChanges(p, v, created, deleted)
 }
@@ -282,12 +282,12 @@ func planDeleteACL(v *web.Request) (*web.Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &web.Plan{Title: "Delete an ACL", Button: "Delete ACL", Destructive: true, Warnings: state.ChangeACLs(nil, []admin.ACL{a})}
-	return p, addACLChanges(p, v, nil, []admin.ACL{a})
+	p := &web.Plan{Title: "Delete an ACL", Button: "Delete ACL", Destructive: true, Warnings: state.ChangeACLs(nil, []security.ACL{a})}
+	return p, addACLChanges(p, v, nil, []security.ACL{a})
 }
 
 // addACLChanges completes a plan that creates and then deletes ACLs. In that order, a client does not lose its access while an ALLOW is replaced.
-func addACLChanges(p *web.Plan, v *web.Request, created, deleted []admin.ACL) error {
+func addACLChanges(p *web.Plan, v *web.Request, created, deleted []security.ACL) error {
 	for _, a := range deleted {
 		// A deletion is a filter in which an empty or unknown field matches every value.
 		if a.Name == "" || a.Principal == "" || a.Host == "" || a.Type == 0 || a.Pattern == 0 || a.Operation == 0 || a.Permission == 0 {
@@ -301,10 +301,10 @@ func addACLChanges(p *web.Plan, v *web.Request, created, deleted []admin.ACL) er
 	p.Then, p.Back, p.Destructive = aclsPath, aclsPath, p.Destructive || len(p.Warnings) > 0
 	p.Do = func(ctx context.Context) (err error) {
 		if len(created) > 0 {
-			err = v.Cluster.CreateACLs(ctx, created)
+			err = security.CreateACLs(ctx, v.Cluster, created)
 		}
 		if err == nil && len(deleted) > 0 {
-			if _, err = v.Cluster.DeleteACLs(ctx, deleted); err != nil && len(created) > 0 {
+			if _, err = security.DeleteACLs(ctx, v.Cluster, deleted); err != nil && len(created) > 0 {
 				err = fmt.Errorf("the new ACLs were created, but the old ACL remains: %w", err)
 			}
 		}

@@ -4,7 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/lockout"
 	"kvorum/console/web"
 )
@@ -12,7 +12,7 @@ import (
 // requireAlter fails unless the principal may alter the cluster. Kafka cannot validate a change of ACLs or users without applying it, so a preview would
 // otherwise offer a change that is then denied.
 func requireAlter(v *web.Request) error {
-	may, err := v.Cluster.May(v.Ctx, kmsg.ACLOperationAlter)
+	may, err := security.May(v.Ctx, v.Cluster, kmsg.ACLOperationAlter)
 	if err == nil && !may {
 		err = kerr.ClusterAuthorizationFailed
 	}
@@ -26,8 +26,8 @@ func loadAuthorization(v *web.Request) (state lockout.Cluster, err error) {
 		return state, err
 	}
 	state.Operator = v.Principal
-	if state.ACLs, err = v.Cluster.ACLs(v.Ctx, admin.ACL{}); err == nil {
-		state.Authorizer = v.Cluster.Authorizer(v.Ctx)
+	if state.ACLs, err = security.ACLs(v.Ctx, v.Cluster, security.ACL{}); err == nil {
+		state.Authorizer = security.DescribeAuthorizer(v.Ctx, v.Cluster)
 	}
 	return state, err
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -18,14 +18,14 @@ import (
 type grant struct {
 	Principal string `json:"principal"`
 	Host      string `json:"host"`
-	admin.ACLResource
+	security.ACLResource
 	// Allowed lists the permitted operations, and Denied lists the operations that an ACL explicitly denies.
 	Allowed []kmsg.ACLOperation `json:"allowed"`
 	Denied  []kmsg.ACLOperation `json:"denied"`
 }
 
 // grantsOf returns one grant for each principal, host and resource in the ACLs, sorted by resource type.
-func grantsOf(entries []admin.ACL) (all []grant) {
+func grantsOf(entries []security.ACL) (all []grant) {
 	for _, e := range entries {
 		all = append(all, grant{Principal: e.Principal, Host: e.Host, ACLResource: e.ACLResource})
 	}
@@ -41,11 +41,11 @@ func grantsOf(entries []admin.ACL) (all []grant) {
 func (g grant) searchText() string { return g.Principal + " " + g.String() }
 
 // evaluateGrants evaluates each grant. Pass only the visible grants, because each one scans all ACLs.
-func evaluateGrants(grants []grant, by *admin.Authorizer, entries []admin.ACL) {
+func evaluateGrants(grants []grant, by *security.Authorizer, entries []security.ACL) {
 	for i := range grants {
 		g := &grants[i]
 		// Rule indexes its ACLs on every call, so it gets only those that can match the resource.
-		var applicable []admin.ACL
+		var applicable []security.ACL
 		for _, e := range entries {
 			if e.Type == g.Type && (e.Name == "*" || strings.HasPrefix(g.Name, e.Name)) {
 				applicable = append(applicable, e)
@@ -56,10 +56,10 @@ func evaluateGrants(grants []grant, by *admin.Authorizer, entries []admin.ACL) {
 }
 
 // evaluate fills in Allowed and Denied with the brokers' authorization logic. A wildcard host is evaluated as a host that no ACL names.
-func (g *grant) evaluate(by *admin.Authorizer, entries []admin.ACL) {
-	var requests []admin.ACL
+func (g *grant) evaluate(by *security.Authorizer, entries []security.ACL) {
+	var requests []security.ACL
 	for _, operation := range operationsOn(g.Type) {
-		requests = append(requests, admin.ACL{ACLResource: g.ACLResource, Operation: operation})
+		requests = append(requests, security.ACL{ACLResource: g.ACLResource, Operation: operation})
 	}
 	host := g.Host
 	if host == "*" {
@@ -70,7 +70,7 @@ func (g *grant) evaluate(by *admin.Authorizer, entries []admin.ACL) {
 		switch {
 		case r.Allowed:
 			g.Allowed = append(g.Allowed, r.Operation)
-		case r.By == admin.ByACL:
+		case r.By == security.ByACL:
 			g.Denied = append(g.Denied, r.Operation)
 		}
 	}
@@ -78,11 +78,11 @@ func (g *grant) evaluate(by *admin.Authorizer, entries []admin.ACL) {
 
 // operationsOn returns the operations that apply to a resource type, excluding ALL.
 func operationsOn(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
-	return slices.DeleteFunc(admin.ACLOperations(kind), func(o kmsg.ACLOperation) bool { return o == kmsg.ACLOperationAll })
+	return slices.DeleteFunc(security.ACLOperations(kind), func(o kmsg.ACLOperation) bool { return o == kmsg.ACLOperationAll })
 }
 
 // grantsTables renders one permission matrix per resource type, with the sort order and pages that query selects.
-func grantsTables(query url.Values, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
+func grantsTables(query url.Values, all []grant, by *security.Authorizer, entries []security.ACL) markup.Part {
 	if len(entries) == 0 {
 		return widget.Table("Permissions", "No ACLs are defined.", nil, nil)
 	} else if len(all) == 0 {
@@ -107,7 +107,7 @@ var grantOrders = map[string]func(a, b grant) int{
 }
 
 // grantsTable renders the current page of the grants on one resource type.
-func grantsTable(paging widget.Paging, all []grant, by *admin.Authorizer, entries []admin.ACL) markup.Part {
+func grantsTable(paging widget.Paging, all []grant, by *security.Authorizer, entries []security.ACL) markup.Part {
 	kind, columns := all[0].Type, widget.TextColumns("Principal", "Resource")
 	shown := web.VisibleItems(&paging, all, grantOrders)
 	evaluateGrants(shown, by, entries)

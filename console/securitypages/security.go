@@ -10,7 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -52,25 +53,25 @@ func securityViews(v *web.Request) markup.Part {
 		widget.View{Name: "Users", Address: usersPath}, widget.View{Name: "Quotas", Address: quotasPath})
 }
 
-// security is the data of the security page. Problems lists the parts that could not be loaded, such as the ACLs of a cluster without an authorizer.
-type security struct {
-	ACLs []admin.ACL `json:"acls"`
+// overview is the data of the security page. Problems lists the parts that could not be loaded, such as the ACLs of a cluster without an authorizer.
+type overview struct {
+	ACLs []security.ACL `json:"acls"`
 	// Grants are the effective permissions that result from the ACLs.
-	Grants       web.Rows[grant]     `json:"grants"`
-	SuperUsers   []string            `json:"super_users"`
-	Users        []admin.User        `json:"users"`
-	Quotas       []admin.Quota       `json:"quotas"`
-	Certificates []admin.Certificate `json:"certificates"`
-	Problems     map[string]string   `json:"problems,omitempty"`
+	Grants       web.Rows[grant]      `json:"grants"`
+	SuperUsers   []string             `json:"super_users"`
+	Users        []security.User      `json:"users"`
+	Quotas       []security.Quota     `json:"quotas"`
+	Certificates []health.Certificate `json:"certificates"`
+	Problems     map[string]string    `json:"problems,omitempty"`
 
-	authorizer *admin.Authorizer
+	authorizer *security.Authorizer
 	open       bool // set if the cluster has no authorizer
 }
 
 // accessList is the key in Problems for the ACLs, which are unavailable on an unsecured cluster.
 const accessList = "access control list"
 
-func loadSecurity(v *web.Request) (s security, err error) {
+func loadSecurity(v *web.Request) (s overview, err error) {
 	s.Problems = map[string]string{}
 	note := func(of, requires string, err error) {
 		if web.IsDenied(err) {
@@ -79,28 +80,28 @@ func loadSecurity(v *web.Request) (s security, err error) {
 			s.Problems[of] = v.Cluster.Explain(v.Ctx, err).Error()
 		}
 	}
-	s.ACLs, err = v.Cluster.ACLs(v.Ctx, admin.ACL{})
+	s.ACLs, err = security.ACLs(v.Ctx, v.Cluster, security.ACL{})
 	s.open = errors.Is(err, kerr.SecurityDisabled)
 	note(accessList, web.DescribeCluster, err)
-	s.Certificates, err = v.Cluster.Certificates(v.Ctx)
+	s.Certificates, err = health.Certificates(v.Ctx, v.Cluster)
 	note("certificates", web.DescribeCluster, err)
-	s.authorizer, s.SuperUsers = v.Cluster.Authorizer(v.Ctx), []string{}
+	s.authorizer, s.SuperUsers = security.DescribeAuthorizer(v.Ctx, v.Cluster), []string{}
 	if s.authorizer != nil {
 		s.SuperUsers = append(s.SuperUsers, s.authorizer.SuperUsers...)
 	}
 	if !web.IsAPIRequest(v.Request) { // Users and quotas have their own HTML pages, and the tables select their own rows.
 		return s, nil
 	}
-	s.Users, err = v.Cluster.Users(v.Ctx)
+	s.Users, err = security.Users(v.Ctx, v.Cluster)
 	note("users", web.DescribeCluster, err)
-	s.Quotas, err = v.Cluster.Quotas(v.Ctx, admin.QuotaEntity{})
+	s.Quotas, err = security.Quotas(v.Ctx, v.Cluster, security.QuotaEntity{})
 	note("quotas", web.DescribeClusterConfigs, err)
 	s.Grants, err = web.Paginate(v, grantsOf(s.ACLs), grant.searchText)
 	evaluateGrants(s.Grants.Items, s.authorizer, s.ACLs)
 	return s, err
 }
 
-func showSecurity(v *web.Request, s security) markup.Part {
+func showSecurity(v *web.Request, s overview) markup.Part {
 	parts := markup.Parts{securityViews(v)}
 	for _, of := range slices.Sorted(maps.Keys(s.Problems)) {
 		if !s.open || of != accessList {
@@ -134,7 +135,7 @@ func unsecuredState() markup.Part {
 // expiryWarning is the remaining validity below which a certificate is highlighted.
 const expiryWarning = 30 * 24 * time.Hour
 
-func certificatesTable(paging widget.Paging, all []admin.Certificate, now time.Time) markup.Part {
+func certificatesTable(paging widget.Paging, all []health.Certificate, now time.Time) markup.Part {
 	var lines [][]markup.Part
 	for _, c := range all {
 		kind, left := "good", c.Ends.Sub(now)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -21,31 +21,31 @@ const usersPath = "/security/users"
 // scramMechanisms lists the mechanisms that a user can have a credential for.
 var scramMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
 
-var userOrders = web.Orders[admin.User]{
-	"user":       web.ByText(func(u *admin.User) string { return u.Name }),
-	"mechanisms": web.ByText(func(u *admin.User) string { return strings.Join(mechanismsOf(*u), ", ") }),
+var userOrders = web.Orders[security.User]{
+	"user":       web.ByText(func(u *security.User) string { return u.Name }),
+	"mechanisms": web.ByText(func(u *security.User) string { return strings.Join(mechanismsOf(*u), ", ") }),
 }
 
-func loadUsers(v *web.Request) (web.Rows[*admin.User], error) {
-	all, err := v.Cluster.Users(v.Ctx)
+func loadUsers(v *web.Request) (web.Rows[*security.User], error) {
+	all, err := security.Users(v.Ctx, v.Cluster)
 	if err != nil {
-		return web.Rows[*admin.User]{}, err
+		return web.Rows[*security.User]{}, err
 	}
-	return userOrders.Page(v, web.PointersTo(web.Matching(v, all, func(u admin.User) string { return u.Name })))
+	return userOrders.Page(v, web.PointersTo(web.Matching(v, all, func(u security.User) string { return u.Name })))
 }
 
-func showUsers(v *web.Request, users web.Rows[*admin.User]) markup.Part {
-	cells := func(u *admin.User) []markup.Part {
+func showUsers(v *web.Request, users web.Rows[*security.User]) markup.Part {
+	cells := func(u *security.User) []markup.Part {
 		return []markup.Part{markup.Text(u.Name), markup.Text(strings.Join(mechanismsOf(*u), ", "))}
 	}
-	actions := func(u *admin.User) markup.Part {
+	actions := func(u *security.User) markup.Part {
 		return v.RowActions("Change password", markup.Path("security", "users", u.Name), markup.Path("security", "users", u.Name, "delete"))
 	}
 	return markup.Parts{securityViews(v), web.ListToolbar(v, "Create a user", "/security/create-user"),
 		web.EditableTable(v, users, "SCRAM users", "No SCRAM users.", widget.TextColumns("User", "Mechanisms"), cells, actions)}
 }
 
-func mechanismsOf(u admin.User) (names []string) {
+func mechanismsOf(u security.User) (names []string) {
 	for _, c := range u.Credentials {
 		names = append(names, c.Mechanism)
 	}
@@ -53,13 +53,13 @@ func mechanismsOf(u admin.User) (names []string) {
 }
 
 // loadUser loads the user in the request's path.
-func loadUser(v *web.Request) (admin.User, error) {
-	found, err := v.Cluster.Users(v.Ctx, v.PathValue("user"))
+func loadUser(v *web.Request) (security.User, error) {
+	found, err := security.Users(v.Ctx, v.Cluster, v.PathValue("user"))
 	if err != nil {
-		return admin.User{}, err
+		return security.User{}, err
 	}
 	if len(found) == 0 {
-		return admin.User{}, web.NotFound(fmt.Errorf("user %s not found", v.PathValue("user")))
+		return security.User{}, web.NotFound(fmt.Errorf("user %s not found", v.PathValue("user")))
 	}
 	return found[0], nil
 }
@@ -76,9 +76,9 @@ func newUserEditor(v *web.Request, in web.Inputs) markup.Part {
 		in.Checkboxes("Mechanisms", "mechanism", scramMechanisms...)))
 }
 
-func showUser(v *web.Request, u admin.User) markup.Part { return passwordEditor(v, u, web.Inputs{}) }
+func showUser(v *web.Request, u security.User) markup.Part { return passwordEditor(v, u, web.Inputs{}) }
 
-func passwordEditor(v *web.Request, u admin.User, in web.Inputs) markup.Part {
+func passwordEditor(v *web.Request, u security.User, in web.Inputs) markup.Part {
 	return v.Editor(markup.Path("security", "users", u.Name), "Preview", usersPath, widget.Card("Change the password",
 		widget.Notice("The new password replaces the user's credentials for "+strings.Join(mechanismsOf(u), " and ")+"."), web.InputGrid(passwordInputs(in))))
 }
@@ -107,7 +107,7 @@ func postedUser(v *web.Request) (name string, mechanisms []string, err error) {
 	if name = strings.TrimSpace(v.Posted("user")); name == "" {
 		return "", nil, web.InvalidInput("user", errors.New("no user name specified"))
 	}
-	if existing, err := v.Cluster.Users(v.Ctx, name); err != nil {
+	if existing, err := security.Users(v.Ctx, v.Cluster, name); err != nil {
 		return "", nil, err
 	} else if len(existing) > 0 {
 		return "", nil, web.InvalidInput("user", fmt.Errorf("user %s already exists: change its password instead", name))
@@ -138,16 +138,16 @@ func planCreateUser(v *web.Request) (*web.Plan, error) {
 	}
 	p.Steps = []web.Step{{What: "user " + name, After: new(strings.Join(mechanisms, ", "))}}
 	p.Do = func(ctx context.Context) error {
-		return v.AwaitApplied(v.Cluster.SetPassword(ctx, name, password, mechanisms, 0))
+		return v.AwaitApplied(security.SetPassword(ctx, v.Cluster, name, password, mechanisms, 0))
 	}
 	return p, nil
 }
 
 // credentialsPlan starts a plan that invalidates the credentials of the user in the path.
-func credentialsPlan(v *web.Request) (*web.Plan, admin.User, error) {
+func credentialsPlan(v *web.Request) (*web.Plan, security.User, error) {
 	state, err := loadAuthorization(v)
 	if err != nil && !errors.Is(err, kerr.SecurityDisabled) {
-		return nil, admin.User{}, err
+		return nil, security.User{}, err
 	}
 	u, err := loadUser(v)
 	return &web.Plan{Then: usersPath, Back: usersPath, Destructive: true, Warnings: state.ChangeCredentials(u.Name)}, u, err
@@ -170,7 +170,7 @@ func planChangePassword(v *web.Request) (*web.Plan, error) {
 	p.Note = "Clients with the old password can no longer authenticate. Their open connections remain until they reauthenticate."
 	p.Do = func(ctx context.Context) error {
 		for _, c := range u.Credentials { // Each credential keeps its number of iterations.
-			if err := v.Cluster.SetPassword(ctx, u.Name, password, []string{c.Mechanism}, c.Iterations); err != nil {
+			if err := security.SetPassword(ctx, v.Cluster, u.Name, password, []string{c.Mechanism}, c.Iterations); err != nil {
 				return err
 			}
 		}
@@ -187,6 +187,6 @@ func planDeleteUser(v *web.Request) (*web.Plan, error) {
 	}
 	p.Title, p.Button, p.Note = "Delete user "+u.Name, "Delete user", "The user's ACLs and quotas are not deleted."
 	p.Steps = []web.Step{{What: "user " + u.Name, Before: new(strings.Join(mechanismsOf(u), ", "))}}
-	p.Do = func(ctx context.Context) error { return v.AwaitApplied(v.Cluster.DeleteUser(ctx, u.Name)) }
+	p.Do = func(ctx context.Context) error { return v.AwaitApplied(security.DeleteUser(ctx, v.Cluster, u.Name)) }
 	return p, nil
 }

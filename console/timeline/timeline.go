@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
 	"kvorum/admin/metadata"
 	"kvorum/console/changetext"
 	"kvorum/internal/kafka"
@@ -17,13 +16,13 @@ const MaxEvents, maxChanges = 100, 20
 
 // Event is the set of metadata changes made by one request, or by the controllers themselves at one time.
 type Event struct {
-	First  kafka.Offset  `json:"first"`
-	Last   kafka.Offset  `json:"last"`
-	TimeMs int64         `json:"time_ms"`
-	Author *admin.Author `json:"author,omitempty"`
+	First  kafka.Offset     `json:"first"`
+	Last   kafka.Offset     `json:"last"`
+	TimeMs int64            `json:"time_ms"`
+	Author *metadata.Author `json:"author,omitempty"`
 	// Records is the total number of records. Changes holds the first maxChanges of them.
-	Records int            `json:"records"`
-	Changes []admin.Change `json:"changes"`
+	Records int               `json:"records"`
+	Changes []metadata.Change `json:"changes"`
 	// Summary describes the records in sentences.
 	Summary []string `json:"summary"`
 
@@ -32,7 +31,7 @@ type Event struct {
 }
 
 // Origin returns the text that follows an author's principal: the balancer's goal, or the client's address.
-func Origin(a *admin.Author) string {
+func Origin(a *metadata.Author) string {
 	if goal := metadata.BalancerGoal(a); goal != "" {
 		return " for the goal " + goal
 	}
@@ -62,14 +61,14 @@ type Filter struct {
 }
 
 // Read returns the latest events that match the filter. It replays the whole log, but encodes only the records that it needs.
-func Read(m *admin.Metadata, f Filter, format changetext.Formatter) (Page, error) {
+func Read(m *metadata.Log, f Filter, format changetext.Formatter) (Page, error) {
 	p, history := Page{Events: []Event{}}, changetext.NewHistory(f.Path, format)
 	if err := seed(history, m, f.Path); err != nil {
 		return p, err
 	}
 	// The history needs every record to know the values that a change replaces, so the filters apply afterwards.
-	var previous admin.Change
-	err := metadata.ScanChanges(m, history.Source(), func(c admin.Change, r metadata.LazyRecord) error {
+	var previous metadata.Change
+	err := metadata.ScanChanges(m, history.Source(), func(c metadata.Change, r metadata.LazyRecord) error {
 		if c.TimeMs != previous.TimeMs || c.Author != previous.Author {
 			history.StartRequest()
 		}
@@ -94,8 +93,8 @@ func Read(m *admin.Metadata, f Filter, format changetext.Formatter) (Page, error
 }
 
 // seed gives history the values at or below scope that precede the log's first record, if the controllers have deleted older records.
-func seed(history *changetext.History, m *admin.Metadata, scope string) error {
-	for first, err := range m.Batches(0, admin.EndOfLog) {
+func seed(history *changetext.History, m *metadata.Log, scope string) error {
+	for first, err := range m.Batches(0, metadata.EndOfLog) {
 		if err != nil || first.BaseOffset() == 0 {
 			return err
 		}
@@ -115,12 +114,12 @@ func seed(history *changetext.History, m *admin.Metadata, scope string) error {
 }
 
 // matchesAuthor reports whether the principal or client address of a contains filter. An empty filter matches every change.
-func matchesAuthor(a *admin.Author, filter string) bool {
+func matchesAuthor(a *metadata.Author, filter string) bool {
 	return filter == "" || a != nil && (strings.Contains(a.Principal, filter) || strings.Contains(a.Client, filter))
 }
 
 // add adds a change to the last event or to a new one, and returns that event.
-func (p *Page) add(c admin.Change, r changetext.Record) *Event {
+func (p *Page) add(c metadata.Change, r changetext.Record) *Event {
 	if n := len(p.Events); n == 0 || p.Events[n-1].TimeMs != c.TimeMs || p.Events[n-1].Author != c.Author {
 		if n == MaxEvents {
 			p.Older, p.Events = new(p.Events[0].Last), p.Events[1:]

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"kvorum/admin/cluster"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
@@ -157,7 +158,7 @@ func (v *Request) AwaitApplied(err error) error {
 	if err == nil {
 		ctx, cancel := context.WithTimeout(v.Ctx, appliedWait)
 		defer cancel()
-		_, _ = v.Cluster.AwaitApplied(ctx) // The change is committed even if a broker is slow to apply it.
+		_, _ = cluster.AwaitApplied(ctx, v.Cluster) // The change is committed even if a broker is slow to apply it.
 	}
 	return err
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/advice"
 	"kvorum/console/browse"
 	"kvorum/protocol/errcode"
 )
@@ -34,7 +34,7 @@ func NotFound(err error) error { return notFoundError{err} }
 // StatusOf returns the HTTP status for the error of a page or an action.
 func StatusOf(err error) int {
 	// Advice to list the topics, groups or brokers means that the named one does not exist.
-	if a := admin.Advising(nil); errors.As(err, &a) && slices.Contains([]admin.Step{admin.ListTopics, admin.ListGroups, admin.ListBrokers}, a.Advice().Step) {
+	if a := advice.Advising(nil); errors.As(err, &a) && slices.Contains([]advice.Step{advice.ListTopics, advice.ListGroups, advice.ListBrokers}, a.Advice().Step) {
 		return http.StatusNotFound
 	}
 	if errors.As(err, new(notFoundError)) {

@@ -10,93 +10,94 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/admin"
+	"kvorum/admin/advice"
 	"kvorum/admin/declared"
+	"kvorum/admin/health"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/internal/printable"
 )
 
 // commands maps each step that package admin recommends to the command or flag that performs it.
-var commands = map[admin.Step]string{
-	admin.NameBrokers:          "use --brokers HOST:PORT",
-	admin.NameControllers:      "use --bootstrap-controller HOST:PORT",
-	admin.CorrectControllers:   "(--bootstrap-controller)",
-	admin.ConfigureControllers: "use --bootstrap-controller HOST:PORT, or create the profile with --controllers HOST:PORT",
-	admin.NameInitialVoters:    "list them with --initial-controllers",
-	admin.NameTopics:           "(--topics)",
-	admin.NameZooKeeperExport:  "use --export, or correct --zookeeper",
-	admin.CorrectSources:       "correct --zookeeper or --metadata",
-	admin.AskControllers:       "use --bootstrap-controller HOST:PORT",
-	admin.UseNodeSettings: "run the command on a node with -c server.properties, or use --bootstrap-controller with credentials for the controllers, " +
+var commands = map[advice.Step]string{
+	advice.NameBrokers:          "use --brokers HOST:PORT",
+	advice.NameControllers:      "use --bootstrap-controller HOST:PORT",
+	advice.CorrectControllers:   "(--bootstrap-controller)",
+	advice.ConfigureControllers: "use --bootstrap-controller HOST:PORT, or create the profile with --controllers HOST:PORT",
+	advice.NameInitialVoters:    "list them with --initial-controllers",
+	advice.NameTopics:           "(--topics)",
+	advice.NameZooKeeperExport:  "use --export, or correct --zookeeper",
+	advice.CorrectSources:       "correct --zookeeper or --metadata",
+	advice.AskControllers:       "use --bootstrap-controller HOST:PORT",
+	advice.UseNodeSettings: "run the command on a node with -c server.properties, or use --bootstrap-controller with credentials for the controllers, " +
 		"or create the profile with --controller-config",
-	admin.MakeClusterID: "generate one with `kvorum storage random-uuid`",
-	admin.KeepFormatted: "use --ignore-formatted to skip it",
-	admin.FormatEmpty:   "format without --import",
-	admin.TakePending:   "use --take-pending",
-	admin.SendLarger:    "raise the limit with --max-message-bytes",
-	admin.WaitLonger:    "check `kvorum cluster health`, or increase --timeout",
-	admin.NameCluster:   "use --cluster-id",
-	admin.NameLost:      "(--lost)",
+	advice.MakeClusterID: "generate one with `kvorum storage random-uuid`",
+	advice.KeepFormatted: "use --ignore-formatted to skip it",
+	advice.FormatEmpty:   "format without --import",
+	advice.TakePending:   "use --take-pending",
+	advice.SendLarger:    "raise the limit with --max-message-bytes",
+	advice.WaitLonger:    "check `kvorum cluster health`, or increase --timeout",
+	advice.NameCluster:   "use --cluster-id",
+	advice.NameLost:      "(--lost)",
 
-	admin.ListBrokers:      "list the brokers with `kvorum cluster brokers`",
-	admin.ListGroups:       "list the groups with `kvorum group list`",
-	admin.ListTopics:       "list the topics with `kvorum topic list`",
-	admin.ListUsers:        "list the users with `kvorum user list`",
-	admin.ListTokens:       "list the tokens with `kvorum token list`",
-	admin.ListTransactions: "list the transactions with `kvorum transaction list`",
-	admin.FindHanging:      "list hanging transactions with `kvorum transaction find-hanging`",
-	admin.ListPartitions:   "list the topics with `kvorum topic list` and their partitions with `kvorum topic describe TOPIC`",
-	admin.ListMetadata:     "`kvorum metadata tree PATH` lists the paths in a metadata log on disk",
-	admin.ShowHealth:       "run `kvorum cluster health` for details",
-	admin.ShowQuorum:       "`kvorum quorum status` shows each controller",
-	admin.ShowControllers:  "`kvorum quorum status -c server.properties`, run on any node, shows the state of each controller",
-	admin.ShowMoves:        "check progress with `kvorum partitions status`",
-	admin.ShowRebalances:   "`kvorum group describe GROUP` shows the reason for each rebalance",
-	admin.VerifyStorage:    "`kvorum storage verify DIR` on its broker lists the corrupt records",
+	advice.ListBrokers:      "list the brokers with `kvorum cluster brokers`",
+	advice.ListGroups:       "list the groups with `kvorum group list`",
+	advice.ListTopics:       "list the topics with `kvorum topic list`",
+	advice.ListUsers:        "list the users with `kvorum user list`",
+	advice.ListTokens:       "list the tokens with `kvorum token list`",
+	advice.ListTransactions: "list the transactions with `kvorum transaction list`",
+	advice.FindHanging:      "list hanging transactions with `kvorum transaction find-hanging`",
+	advice.ListPartitions:   "list the topics with `kvorum topic list` and their partitions with `kvorum topic describe TOPIC`",
+	advice.ListMetadata:     "`kvorum metadata tree PATH` lists the paths in a metadata log on disk",
+	advice.ShowHealth:       "run `kvorum cluster health` for details",
+	advice.ShowQuorum:       "`kvorum quorum status` shows each controller",
+	advice.ShowControllers:  "`kvorum quorum status -c server.properties`, run on any node, shows the state of each controller",
+	advice.ShowMoves:        "check progress with `kvorum partitions status`",
+	advice.ShowRebalances:   "`kvorum group describe GROUP` shows the reason for each rebalance",
+	advice.VerifyStorage:    "`kvorum storage verify DIR` on its broker lists the corrupt records",
 
-	admin.CreateTopic:       "create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation",
-	admin.TrimTopics:        "`kvorum topic trim TOPIC --offset OFFSET` deletes records",
-	admin.MovePartitions:    "`kvorum partitions balance --by bytes` evens out disk usage",
-	admin.EndMoves:          "(`kvorum partitions wait`, `kvorum partitions cancel`)",
-	admin.Rebalance:         "`kvorum partitions balance`",
-	admin.EndThrottle:       "`kvorum partitions throttle off`",
-	admin.RollMigrationBack: "`kvorum migrate rollback`",
-	admin.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
-	admin.ListStrays:        "`kvorum partitions strays list` shows the topic IDs of the stray logs, and `strays export` prints their records",
-	admin.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
-	admin.AcceptLoss:        "use --accept-loss",
-	admin.EndTransactions:   "use --transactions commit or --transactions abort",
-	admin.TakeName:          "use --as to choose another name, or --replace to delete the existing topic",
-	admin.MakeUser:          "`kvorum user create NAME` creates the user with a new password",
-	admin.GiveUpRecovery:    "`kvorum quorum recover abort DIR` aborts a recovery",
+	advice.CreateTopic:       "create it with `kvorum topic create TOPIC`, or use --allow-auto-topic-creation",
+	advice.TrimTopics:        "`kvorum topic trim TOPIC --offset OFFSET` deletes records",
+	advice.MovePartitions:    "`kvorum partitions balance --by bytes` evens out disk usage",
+	advice.EndMoves:          "(`kvorum partitions wait`, `kvorum partitions cancel`)",
+	advice.Rebalance:         "`kvorum partitions balance`",
+	advice.EndThrottle:       "`kvorum partitions throttle off`",
+	advice.RollMigrationBack: "`kvorum migrate rollback`",
+	advice.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
+	advice.ListStrays:        "`kvorum partitions strays list` shows the topic IDs of the stray logs, and `strays export` prints their records",
+	advice.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
+	advice.AcceptLoss:        "use --accept-loss",
+	advice.EndTransactions:   "use --transactions commit or --transactions abort",
+	advice.TakeName:          "use --as to choose another name, or --replace to delete the existing topic",
+	advice.MakeUser:          "`kvorum user create NAME` creates the user with a new password",
+	advice.GiveUpRecovery:    "`kvorum quorum recover abort DIR` aborts a recovery",
 
-	admin.ResolveTransactions: "`kvorum transaction list --states Unknown` lists them, and `kvorum transaction resolve ID --commit` or --abort ends one",
+	advice.ResolveTransactions: "`kvorum transaction list --states Unknown` lists them, and `kvorum transaction resolve ID --commit` or --abort ends one",
 }
 
 // Command returns the command or flag that performs the recommended step.
-func Command(a admin.Advice) string {
+func Command(a advice.Advice) string {
 	switch a.Step {
-	case admin.ShowReplicas:
+	case advice.ShowReplicas:
 		return fmt.Sprintf("`kvorum topic describe %s` shows the replicas", cmp.Or(a.Topic, "TOPIC"))
-	case admin.ElectUnclean:
+	case advice.ElectUnclean:
 		return fmt.Sprintf("`kvorum partitions elect --unclean --topics %s`", cmp.Or(a.Topic, "TOPIC"))
-	case admin.RaiseMinISR:
+	case advice.RaiseMinISR:
 		if a.Topic == "" {
 			return "`kvorum cluster config set min.insync.replicas=2`"
 		}
 		return fmt.Sprintf("`kvorum topic alter-config %s --set min.insync.replicas=2`", a.Topic)
-	case admin.EmptyBroker:
+	case advice.EmptyBroker:
 		return fmt.Sprintf("`kvorum partitions balance --without %d`", a.Broker)
-	case admin.Replicate:
+	case advice.Replicate:
 		return fmt.Sprintf("`kvorum partitions balance --topics %s --replicas %d`", a.Topic, a.Replicas)
-	case admin.Unregister:
+	case advice.Unregister:
 		return fmt.Sprintf("`kvorum cluster unregister --broker %d`", a.Broker)
-	case admin.RenewCertificate:
+	case advice.RenewCertificate:
 		return fmt.Sprintf("`kvorum tls renew node-%d`, if the certificate was created with `kvorum tls issue`", a.Broker)
-	case admin.LeadElsewhere:
+	case advice.LeadElsewhere:
 		return fmt.Sprintf("`kvorum cluster maintenance start --broker %d` moves leadership to other brokers", a.Broker)
-	case admin.ReadAfterDamage:
+	case advice.ReadAfterDamage:
 		return fmt.Sprintf("skip them with `kvorum topic consume %s -p %d -o %d`; `kvorum storage verify DIR` on broker %d lists the corrupt records, "+
 			"and `kvorum cluster health` shows how to unblock other consumers",
 			a.Topic, a.Partition, a.Offset, a.Broker)
@@ -137,7 +138,7 @@ func insertAdvice(err error) string {
 		}
 	}
 	text += printable.Escape(rest)
-	if advising, ok := err.(admin.Advising); ok {
+	if advising, ok := err.(advice.Advising); ok {
 		text = appendAdvice(text, Command(advising.Advice()))
 	}
 	return text
@@ -152,7 +153,7 @@ func appendAdvice(text, command string) string {
 }
 
 // AddCommands appends the recommended commands to the remedy of each finding.
-func AddCommands(findings []admin.Finding) {
+func AddCommands(findings []health.Finding) {
 	for i := range findings {
 		f := &findings[i]
 		var how []string

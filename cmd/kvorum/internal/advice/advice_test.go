@@ -15,30 +15,30 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 )
 
-type advice struct {
+type advised struct {
 	text  string
 	inner error
 	step  admin.Step
 }
 
-func (a *advice) Error() string { return a.text }
+func (a *advised) Error() string { return a.text }
 
-func (a *advice) Unwrap() error { return a.inner }
+func (a *advised) Unwrap() error { return a.inner }
 
-func (a *advice) Advice() admin.Advice { return admin.Advice{Step: a.step} }
+func (a *advised) Advice() admin.Advice { return admin.Advice{Step: a.step} }
 
 // TestAdviceFollowsItsError checks that advice follows the error that it belongs to, even in the middle of a message.
 func TestAdviceFollowsItsError(t *testing.T) {
-	none := &advice{"broker 7 not found", nil, admin.ListBrokers}
+	none := &advised{"broker 7 not found", nil, admin.ListBrokers}
 	const shown = "broker 7 not found: list the brokers with `kvorum cluster brokers`"
 	for want, err := range map[string]error{
 		"plain":                                  errors.New("plain"),
 		shown:                                    none,
 		"alter: " + shown + "; try again":        fmt.Errorf("alter: %w; try again", none),
 		shown + "\n" + shown:                     errors.Join(none, none),
-		"other message (--topics)":               &advice{"other message", none, admin.NameTopics},
-		"is it running? " + "use --take-pending": &advice{"is it running?", nil, admin.TakePending},
-		"a: " + shown + ": run `kvorum cluster health` for details": &advice{"a: broker 7 not found", none, admin.ShowHealth},
+		"other message (--topics)":               &advised{"other message", none, admin.NameTopics},
+		"is it running? " + "use --take-pending": &advised{"is it running?", nil, admin.TakePending},
+		"a: " + shown + ": run `kvorum cluster health` for details": &advised{"a: broker 7 not found", none, admin.ShowHealth},
 	} {
 		if got := Message(err); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
@@ -66,7 +66,7 @@ func TestExplainAddsOneActionToEachError(t *testing.T) {
 		"list: the ListOffsets request failed on brokers 2, 3: dial: refused: " + checkHealth: fmt.Errorf("list: %w", shards),
 		timedOut + "\nplain":            errors.Join(timeout, errors.New("plain")),
 		"plain\n" + timedOut:            admin.Failures{"a": errors.New("plain"), "b": timeout},
-		"slow (--topics)":               &advice{"slow", timeout, admin.NameTopics},
+		"slow (--topics)":               &advised{"slow", timeout, admin.NameTopics},
 		`Get "registry": dial: refused`: &url.Error{Op: "Get", URL: "registry", Err: refused},
 		kerr.UnsupportedCompressionType.Error() + " Choose another codec with -z": kerr.UnsupportedCompressionType,
 	} {

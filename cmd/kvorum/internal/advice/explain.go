@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
 )
 
 const (
@@ -79,8 +80,8 @@ func Explain(err error) error {
 	switch several := err.(type) {
 	case nil:
 		return nil
-	case admin.Failures:
-		explained := admin.Failures{}
+	case failure.Failures:
+		explained := failure.Failures{}
 		for name, failure := range several {
 			explained[name] = Explain(failure)
 		}
@@ -100,7 +101,7 @@ func Explain(err error) error {
 }
 
 func isAdvising(err error) bool {
-	_, ok := err.(admin.Advising)
+	_, ok := err.(advice.Advising)
 	return ok
 }
 
@@ -123,7 +124,7 @@ func (e *explainedError) Unwrap() error { return e.cause }
 // remedyFor returns the action for an error, or "" if the error already suggests one or none is known.
 func remedyFor(err error) string {
 	text := err.Error()
-	if errors.As(err, new(admin.Advising)) || strings.Contains(text, "`kvorum ") || strings.HasSuffix(text, "?") {
+	if errors.As(err, new(advice.Advising)) || strings.Contains(text, "`kvorum ") || strings.HasSuffix(text, "?") {
 		return ""
 	}
 	for _, r := range remedies {
@@ -135,7 +136,7 @@ func remedyFor(err error) string {
 	case errors.As(err, new(*url.Error)), errors.Is(err, context.Canceled):
 		return "" // The schema registry has failed, or the user has interrupted the command.
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kerr.RequestTimedOut):
-		return commands[admin.WaitLonger]
+		return commands[advice.WaitLonger]
 	case errors.As(err, new(*net.OpError)), errors.As(err, new(*kadm.ShardErrors)):
 		return checkHealth
 	}

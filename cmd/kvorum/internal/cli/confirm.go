@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -51,12 +52,12 @@ func ConfirmOnCluster(ctx context.Context, cmd *cobra.Command, c *admin.Cluster,
 	if !Prompts(cmd) {
 		return nil
 	}
-	info, err := c.Info(ctx)
+	info, err := cluster.Describe(ctx, c)
 	if info == nil {
 		return fmt.Errorf("cannot identify the cluster for the confirmation prompt (--yes skips it): %w", err)
 	}
 	name := info.ClusterID
-	if i := slices.IndexFunc(info.Brokers, func(b admin.BrokerInfo) bool { return b.Answers() }); i >= 0 {
+	if i := slices.IndexFunc(info.Brokers, func(b cluster.BrokerInfo) bool { return b.Answers() }); i >= 0 {
 		name += " (" + info.Brokers[i].Address() + ")"
 	}
 	return Confirm(cmd, fmt.Sprintf("%s on cluster %s?", action, name))

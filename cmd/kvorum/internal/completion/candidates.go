@@ -9,6 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/groups"
+	"kvorum/admin/topics"
+	"kvorum/admin/transactions"
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/cmd/kvorum/internal/profiles"
@@ -26,10 +30,8 @@ func topicNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	})
 }
 
-func listTopics(ctx context.Context, c *admin.Cluster) ([]admin.Topic, error) {
-	t := c.Topics()
-	defer t.Close()
-	return t.List(ctx, false)
+func listTopics(ctx context.Context, c *admin.Cluster) ([]topics.Topic, error) {
+	return topics.List(ctx, c, false)
 }
 
 func partitionNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
@@ -69,7 +71,7 @@ func givenPartitions(ctx context.Context, cmd *cobra.Command) ([]string, error) 
 
 func groupNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
-		groups, err := c.ListGroups(ctx)
+		groups, err := groups.List(ctx, c)
 		found := make([]string, len(groups))
 		for i, g := range groups {
 			found[i] = g.Name
@@ -80,7 +82,7 @@ func groupNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 
 func transactionalIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
-		listed, err := c.ListTransactions(ctx)
+		listed, err := transactions.List(ctx, c)
 		found := make([]string, len(listed))
 		for i, t := range listed {
 			found[i] = t.ID
@@ -91,7 +93,7 @@ func transactionalIDs(ctx context.Context, cmd *cobra.Command) ([]string, error)
 
 func brokerIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
-		brokers, err := c.Brokers(ctx)
+		brokers, err := cluster.Brokers(ctx, c)
 		found := make([]string, len(brokers))
 		for i, b := range brokers {
 			found[i] = strconv.Itoa(int(b.ID))

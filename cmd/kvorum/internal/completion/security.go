@@ -7,13 +7,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 )
 
 // This file provides shell completion for users, principals, resources and delegation tokens.
 
 func userNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
-		users, err := c.Users(ctx)
+		users, err := security.Users(ctx, c)
 		found := make([]string, len(users))
 		for i, u := range users {
 			found[i] = u.Name
@@ -26,11 +27,11 @@ func userNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 func principalNames(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
 		var found []string
-		entries, failed := c.ACLs(ctx, admin.ACL{}) // fails if the cluster has no authorizer
+		entries, failed := security.ACLs(ctx, c, security.ACL{}) // fails if the cluster has no authorizer
 		for _, a := range entries {
 			found = append(found, a.Principal)
 		}
-		users, err := c.Users(ctx)
+		users, err := security.Users(ctx, c)
 		for _, u := range users {
 			found = append(found, "User:"+u.Name)
 		}
@@ -68,7 +69,7 @@ func aclCheckArgs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 
 func tokenIDs(ctx context.Context, cmd *cobra.Command) ([]string, error) {
 	return queryCluster(ctx, cmd, func(c *admin.Cluster) ([]string, error) {
-		tokens, err := c.Tokens(ctx)
+		tokens, err := security.Tokens(ctx, c)
 		found := make([]string, len(tokens))
 		for i, t := range tokens {
 			found[i] = t.ID

@@ -3,12 +3,12 @@ package configs
 import (
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 // ChangeTable returns a table of old and new config values.
-func ChangeTable(changes []admin.ConfigChange) [][]string {
+func ChangeTable(changes []cluster.ConfigChange) [][]string {
 	rows := [][]string{{"KEY", "OLD", "NEW"}}
 	value := func(v *string) string {
 		switch {
@@ -26,7 +26,7 @@ func ChangeTable(changes []admin.ConfigChange) [][]string {
 }
 
 // ReportChanges is like output.ReportResult for the configs of one resource. A dry run also prints the old and new values.
-func ReportChanges(cmd *cobra.Command, dryRun bool, name string, changes []admin.ConfigChange) error {
+func ReportChanges(cmd *cobra.Command, dryRun bool, name string, changes []cluster.ConfigChange) error {
 	if err := output.ReportResult(cmd, dryRun, "alter", "altered", []string{name}); err != nil || !dryRun {
 		return err
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 )
@@ -17,13 +17,13 @@ const SourceHelp = "  DYNAMIC_BROKER_CONFIG          Set for one broker with `kv
 	"  DEFAULT_CONFIG                 The built-in default."
 
 // Select returns the configs with the given keys, or all configs if there are no keys. kind is the kind of resource, such as "topic".
-func Select(all []admin.BrokerConfig, keys []string, scope config.Scope, kind string) ([]admin.BrokerConfig, error) {
+func Select(all []cluster.BrokerConfig, keys []string, scope config.Scope, kind string) ([]cluster.BrokerConfig, error) {
 	if len(keys) == 0 {
 		return all, nil
 	}
-	var selected []admin.BrokerConfig
+	var selected []cluster.BrokerConfig
 	for _, key := range keys {
-		i := slices.IndexFunc(all, func(f admin.BrokerConfig) bool { return f.Key == key })
+		i := slices.IndexFunc(all, func(f cluster.BrokerConfig) bool { return f.Key == key })
 		if i < 0 {
 			return nil, unknownConfigError(scope, kind, key, "")
 		}
@@ -33,7 +33,7 @@ func Select(all []admin.BrokerConfig, keys []string, scope config.Scope, kind st
 }
 
 // PrintEffective prints configs with the source of each value.
-func PrintEffective(cmd *cobra.Command, out *output.Printer, configs []admin.BrokerConfig) error {
+func PrintEffective(cmd *cobra.Command, out *output.Printer, configs []cluster.BrokerConfig) error {
 	rows := [][]string{{"KEY", "VALUE", "SOURCE"}}
 	for _, f := range configs {
 		rows = append(rows, []string{f.Key, DisplayValue(f), f.Source})
@@ -42,7 +42,7 @@ func PrintEffective(cmd *cobra.Command, out *output.Printer, configs []admin.Bro
 }
 
 // DisplayValue returns the value of a config for a table cell.
-func DisplayValue(f admin.BrokerConfig) string {
+func DisplayValue(f cluster.BrokerConfig) string {
 	if f.Sensitive {
 		return "(hidden)"
 	}

@@ -11,6 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/failure"
+	"kvorum/admin/topics"
 	"kvorum/config"
 )
 
@@ -27,7 +30,7 @@ func SuggestName(err error, scope config.Scope, keys []string) error {
 			}
 		}
 	}
-	var failed admin.Failures
+	var failed failure.Failures
 	switch {
 	case hint == "":
 		return err
@@ -52,12 +55,12 @@ func unknownConfigError(scope config.Scope, of, name, more string) error {
 }
 
 // CheckDeletable returns an error if a config to delete is neither known nor set on the topic.
-func CheckDeletable(ctx context.Context, t *admin.Topics, topic string, remove []string) error {
+func CheckDeletable(ctx context.Context, c *admin.Cluster, topic string, remove []string) error {
 	unknown := slices.DeleteFunc(slices.Clone(remove), func(key string) bool { _, ok := config.Lookup(config.ScopeTopic, key); return ok })
 	if len(unknown) == 0 {
 		return nil
 	}
-	found, err := t.Describe(ctx, []string{topic})
+	found, err := topics.Describe(ctx, c, []string{topic})
 	if err != nil {
 		return err
 	}
@@ -79,12 +82,12 @@ func CheckBrokerNames(ctx context.Context, c *admin.Cluster, broker int32, set, 
 	if len(set)+len(remove) == 0 {
 		return nil
 	}
-	here, err := c.BrokerConfigs(ctx, broker)
+	here, err := cluster.BrokerConfigs(ctx, c, broker)
 	if err != nil {
 		return err
 	}
 	for _, key := range remove {
-		if !slices.ContainsFunc(here, func(f admin.BrokerConfig) bool { return f.Key == key }) {
+		if !slices.ContainsFunc(here, func(f cluster.BrokerConfig) bool { return f.Key == key }) {
 			return unknownConfigError(config.ScopeBroker, "broker", key, " and is not set")
 		}
 	}
@@ -94,7 +97,7 @@ func CheckBrokerNames(ctx context.Context, c *admin.Cluster, broker int32, set, 
 		}
 	}
 	for _, key := range set {
-		known := func(f admin.BrokerConfig) bool { return f.Key == key && !strings.HasPrefix(f.Source, "DYNAMIC_") }
+		known := func(f cluster.BrokerConfig) bool { return f.Key == key && !strings.HasPrefix(f.Source, "DYNAMIC_") }
 		if !slices.ContainsFunc(here, known) {
 			if _, plugin := config.PluginName(nil, key); plugin {
 				return fmt.Errorf("%s cannot be updated dynamically; change it in server.properties and restart the broker", key)
@@ -116,14 +119,14 @@ func WithStaticHint(err error, keys []string) error {
 }
 
 // anyConfigs returns the configs of any one broker that responds.
-func anyConfigs(ctx context.Context, c *admin.Cluster) ([]admin.BrokerConfig, error) {
-	brokers, err := c.Brokers(ctx)
+func anyConfigs(ctx context.Context, c *admin.Cluster) ([]cluster.BrokerConfig, error) {
+	brokers, err := cluster.Brokers(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	for i := range brokers {
 		if brokers[i].Answers() {
-			return c.BrokerConfigs(ctx, brokers[i].ID)
+			return cluster.BrokerConfigs(ctx, c, brokers[i].ID)
 		}
 	}
 	return nil, errors.New("cannot validate config names because no broker is responding: check `kvorum cluster brokers`")

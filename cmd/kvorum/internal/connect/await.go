@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/failure"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -17,10 +19,10 @@ import (
 // AwaitBrokers waits until all brokers have applied a change, and reports the brokers that have not. done is the result of the change. If only part
 // of the change was rejected, AwaitBrokers still waits for the rest.
 func AwaitBrokers(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, done error) error {
-	if done != nil && !errors.As(done, new(admin.Failures)) {
+	if done != nil && !errors.As(done, new(failure.Failures)) {
 		return done
 	}
-	behind, err := c.AwaitApplied(ctx)
+	behind, err := cluster.AwaitApplied(ctx, c)
 	if err != nil {
 		output.Fprintf(cmd.ErrOrStderr(), "warning: cannot confirm that all brokers have applied the change: %s\n", output.Preformatted(advice.Message(err)))
 	}

@@ -196,20 +196,6 @@ func CheckCommandConfig(cmd *cobra.Command, commandConfig string) error {
 	return nil
 }
 
-// WithTopics connects to the cluster and calls do with the topic admin client.
-func (f *BrokerFlags) WithTopics(cmd *cobra.Command, do func(context.Context, *admin.Topics) error) error {
-	return f.WithClusterAndTopics(cmd, func(ctx context.Context, _ *admin.Cluster, t *admin.Topics) error { return do(ctx, t) })
-}
-
-// WithClusterAndTopics is like WithTopics, for commands that also need the cluster.
-func (f *BrokerFlags) WithClusterAndTopics(cmd *cobra.Command, do func(context.Context, *admin.Cluster, *admin.Topics) error) error {
-	return f.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-		topics := c.Topics()
-		defer topics.Close()
-		return do(ctx, c, topics)
-	})
-}
-
 // WithCluster connects to the cluster and calls do. All commands that connect to brokers use it, so that they all explain the cause of an error in the
 // same way.
 func (f *BrokerFlags) WithCluster(cmd *cobra.Command, do func(context.Context, *admin.Cluster) error) error {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/printable"
 )
@@ -22,7 +22,7 @@ const RecordFormatHelp = "Format placeholders:\n\n" +
 	"Modifiers such as %v{hex}, %v{base64} and %K{big32} change how a string or a number is encoded."
 
 func appendJSON(b []byte, r *kgo.Record) ([]byte, error) {
-	text, err := json.Marshal(admin.RecordOf(r))
+	text, err := json.Marshal(records.FromClient(r))
 	return append(append(b, printable.JSON(text)...), '\n'), err
 }
 

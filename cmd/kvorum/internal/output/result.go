@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
 	"kvorum/cmd/kvorum/internal/redact"
 )
 
@@ -92,7 +92,7 @@ func ReportResult(cmd *cobra.Command, dryRun bool, would, did string, names []st
 // ReportEach is like ReportResult, but the text skips the names that failed according to err, the result of the whole operation. It returns err,
 // which reports those names.
 func ReportEach(cmd *cobra.Command, dryRun bool, would, did string, names []string, err error) error {
-	var failed admin.Failures
+	var failed failure.Failures
 	partial := errors.As(err, &failed)
 	for _, name := range names {
 		failure := err

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
 )
 
 // ReportSkipped reports an object that --if-exists or --if-not-exists excludes from a command. The text goes to standard error, so that standard
@@ -19,11 +19,11 @@ func ReportSkipped(cmd *cobra.Command, name, reason string) {
 
 // SkipFailures reports the names that failed with the error tolerated as skipped. It returns the other names, and err without those failures.
 func SkipFailures(cmd *cobra.Command, names []string, err, tolerated error, reason string) ([]string, error) {
-	failed, partial := errors.AsType[admin.Failures](err)
+	failed, partial := errors.AsType[failure.Failures](err)
 	if !partial {
 		return names, err
 	}
-	remaining := admin.Failures{}
+	remaining := failure.Failures{}
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		skip := errors.Is(failed[name], tolerated)
 		if skip {

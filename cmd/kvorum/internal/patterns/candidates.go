@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
+	"kvorum/admin/topics"
 )
 
 // listTimeout keeps an unavailable broker from delaying a command that needs a list only for its report.
@@ -53,38 +55,36 @@ func (c Candidates) With(more []string) Candidates {
 	}}
 }
 
-func topicName(t admin.Topic) string { return t.Name }
+func topicName(t topics.Topic) string { return t.Name }
 
 // OfTopics returns the names of topics, without the internal topics unless internal is set.
-func OfTopics(topics []admin.Topic, internal bool) Candidates {
-	return Of("topic", slices.DeleteFunc(slices.Clone(topics), func(t admin.Topic) bool { return t.Internal && !internal }), topicName)
+func OfTopics(all []topics.Topic, internal bool) Candidates {
+	return Of("topic", slices.DeleteFunc(slices.Clone(all), func(t topics.Topic) bool { return t.Internal && !internal }), topicName)
 }
 
 // Topics returns the topics that the principal may describe.
 func Topics(ctx context.Context, c *admin.Cluster, internal bool) Candidates {
-	return Fetch(ctx, "topic", func(ctx context.Context) ([]admin.Topic, error) {
-		t := c.Topics()
-		defer t.Close()
-		return t.List(ctx, internal)
+	return Fetch(ctx, "topic", func(ctx context.Context) ([]topics.Topic, error) {
+		return topics.List(ctx, c, internal)
 	}, topicName)
 }
 
 // Principals returns the principals that have SCRAM credentials, ACLs or quotas. A cluster has no list of the others.
 func Principals(ctx context.Context, c *admin.Cluster) Candidates {
 	return Fetch(ctx, "known principal", func(ctx context.Context) ([]string, error) {
-		users, err := c.Users(ctx)
+		users, err := security.Users(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		acls, err := c.ACLs(ctx, admin.ACL{})
+		acls, err := security.ACLs(ctx, c, security.ACL{})
 		if err != nil && !errors.Is(err, kerr.SecurityDisabled) {
 			return nil, err
 		}
-		quotas, err := c.Quotas(ctx, admin.QuotaEntity{})
+		quotas, err := security.Quotas(ctx, c, security.QuotaEntity{})
 		all := slices.Concat(
-			namesOf(users, func(u admin.User) string { return "User:" + u.Name }),
-			namesOf(acls, func(a admin.ACL) string { return a.Principal }),
-			namesOf(quotas, func(q admin.Quota) string { return "User:" + q.User }))
+			namesOf(users, func(u security.User) string { return "User:" + u.Name }),
+			namesOf(acls, func(a security.ACL) string { return a.Principal }),
+			namesOf(quotas, func(q security.Quota) string { return "User:" + q.User }))
 		return slices.DeleteFunc(all, func(p string) bool { return p == "User:" || p == "User:*" || p == "User:<default>" }), err
 	}, func(principal string) string { return principal })
 }

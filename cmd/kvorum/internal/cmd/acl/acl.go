@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -60,14 +61,14 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entries []admin.ACL, dryRun bool) error {
-	before, err := c.ACLs(ctx, admin.ACL{})
+func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entries []security.ACL, dryRun bool) error {
+	before, err := security.ACLs(ctx, c, security.ACL{})
 	if err != nil {
 		return err
 	}
 	ReportPatterns(ctx, cmd, c, entries, patterns.Topics(ctx, c, true))
 	var names []string
-	toCreate := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return slices.Contains(before, a) })
+	toCreate := slices.DeleteFunc(slices.Clone(entries), func(a security.ACL) bool { return slices.Contains(before, a) })
 	for _, a := range entries {
 		if slices.Contains(toCreate, a) {
 			names = append(names, a.String())
@@ -89,12 +90,12 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 		connect.WarnUnlessMayAlter(ctx, cmd, c)
 		return output.ReportResult(cmd, true, "create", "", names)
 	}
-	return connect.AwaitBrokers(ctx, cmd, c, output.ReportEach(cmd, false, "", "created", names, c.CreateACLs(ctx, toCreate)))
+	return connect.AwaitBrokers(ctx, cmd, c, output.ReportEach(cmd, false, "", "created", names, security.CreateACLs(ctx, c, toCreate)))
 }
 
 // ResourcesOf returns the distinct resources of the ACLs, in order of first occurrence.
-func ResourcesOf(entries []admin.ACL) []admin.ACLResource {
-	var found []admin.ACLResource
+func ResourcesOf(entries []security.ACL) []security.ACLResource {
+	var found []security.ACLResource
 	for _, a := range entries {
 		if !slices.Contains(found, a.ACLResource) {
 			found = append(found, a.ACLResource)
@@ -105,8 +106,8 @@ func ResourcesOf(entries []admin.ACL) []admin.ACLResource {
 
 // warnOfAccessChange warns about resources that get their first ACL, which denies access to all other principals, and about resources that lose their last
 // ACL, which opens them to all principals.
-func warnOfAccessChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, before, after []admin.ACL, resources []admin.ACLResource) {
-	authorizer := c.Authorizer(ctx)
+func warnOfAccessChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, before, after []security.ACL, resources []security.ACLResource) {
+	authorizer := security.DescribeAuthorizer(ctx, c)
 	for _, r := range resources {
 		switch was, will := authorizer.Open(before, r), authorizer.Open(after, r); {
 		case was && !will:
@@ -133,13 +134,13 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				found := []admin.ACL{}
+				found := []security.ACL{}
 				for _, one := range like {
-					entries, err := c.ACLs(ctx, one)
+					entries, err := security.ACLs(ctx, c, one)
 					if err != nil {
 						return err
 					}
-					found = append(found, slices.DeleteFunc(entries, func(a admin.ACL) bool { return slices.Contains(found, a) })...)
+					found = append(found, slices.DeleteFunc(entries, func(a security.ACL) bool { return slices.Contains(found, a) })...)
 				}
 				if len(found) == 0 {
 					reportPatterns(cmd, like, nil)
@@ -155,7 +156,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func aclRows(entries []admin.ACL) [][]string {
+func aclRows(entries []security.ACL) [][]string {
 	rows := [][]string{{"RESOURCE", "PRINCIPAL", "PERMISSION", "OPERATION", "HOST"}}
 	for _, a := range entries {
 		rows = append(rows, []string{a.ACLResource.String(), a.Principal, a.Permission.String(), a.Operation.String(), a.Host})
@@ -189,14 +190,14 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like []admin.ACL, dryRun bool) error {
-	before, err := c.ACLs(ctx, admin.ACL{})
+func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like []security.ACL, dryRun bool) error {
+	before, err := security.ACLs(ctx, c, security.ACL{})
 	if err != nil {
 		return err
 	}
-	var toDelete []admin.ACL
+	var toDelete []security.ACL
 	for _, one := range like {
-		found, err := c.ACLs(ctx, one)
+		found, err := security.ACLs(ctx, c, one)
 		if err != nil {
 			return err
 		}
@@ -206,7 +207,7 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 		reportPatterns(cmd, like, nil)
 		return errors.New("no matching ACLs found: list the ACLs with `kvorum acl list`")
 	}
-	after := slices.DeleteFunc(slices.Clone(before), func(a admin.ACL) bool { return slices.Contains(toDelete, a) })
+	after := slices.DeleteFunc(slices.Clone(before), func(a security.ACL) bool { return slices.Contains(toDelete, a) })
 	warnOfAccessChange(ctx, cmd, c, before, after, ResourcesOf(toDelete))
 	if dryRun {
 		connect.WarnUnlessMayAlter(ctx, cmd, c)
@@ -218,12 +219,12 @@ func deleteACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, like 
 		}
 		like = toDelete // The filters could match ACLs that were created during the prompt.
 	}
-	gone, failed := c.DeleteACLs(ctx, like)
+	gone, failed := security.DeleteACLs(ctx, c, like)
 	return connect.AwaitBrokers(ctx, cmd, c, errors.Join(output.ReportResult(cmd, false, "", "deleted", aclNames(gone)), failed))
 }
 
 // aclNames returns the string forms of the ACLs, without duplicates.
-func aclNames(entries []admin.ACL) []string {
+func aclNames(entries []security.ACL) []string {
 	var names []string
 	for _, a := range entries {
 		if name := a.String(); !slices.Contains(names, name) {

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -39,7 +40,7 @@ func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(targets, func(a admin.ACL) bool { return a.Pattern != kmsg.ACLResourcePatternTypeLiteral || a.Name == "*" }); i >= 0 {
+			if i := slices.IndexFunc(targets, func(a security.ACL) bool { return a.Pattern != kmsg.ACLResourcePatternTypeLiteral || a.Name == "*" }); i >= 0 {
 				return exit.UsageError(fmt.Sprintf("%s is a pattern that matches many resources: specify a single resource", targets[i].ACLResource))
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -53,12 +54,12 @@ func checkCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, principal, host string, targets []admin.ACL) error {
-	entries, err := c.ACLs(ctx, admin.ACL{})
+func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, principal, host string, targets []security.ACL) error {
+	entries, err := security.ACLs(ctx, c, security.ACL{})
 	if err != nil {
 		return err
 	}
-	authorizer := c.Authorizer(ctx)
+	authorizer := security.DescribeAuthorizer(ctx, c)
 	rulings := authorizer.Rule(entries, principal, host, targets)
 	rows := [][]string{{"OPERATION", "RESOURCE", "ALLOWED", "REASON"}}
 	denied := 0
@@ -83,13 +84,13 @@ func checkACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *o
 }
 
 // decisionReason returns the reason for an authorization decision.
-func decisionReason(r admin.Ruling) string {
+func decisionReason(r security.Ruling) string {
 	switch r.By {
-	case admin.ByACL:
+	case security.ByACL:
 		return r.ACL.String()
-	case admin.BySuper:
+	case security.BySuper:
 		return "the principal is in super.users"
-	case admin.ByDefault:
+	case security.ByDefault:
 		return "the resource has no ACLs (allow.everyone.if.no.acl.found)"
 	}
 	return "no ACL allows it"

@@ -9,15 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 )
 
 // claimGroupACLs creates the existing group ACLs among wanted again. They may be copies, which a mirror deletes unless a client has created them too.
-func claimGroupACLs(ctx context.Context, c *admin.Cluster, wanted, missing []admin.ACL) error {
-	existing := slices.DeleteFunc(slices.Clone(wanted), func(a admin.ACL) bool { return a.Type != kmsg.ACLResourceTypeGroup || slices.Contains(missing, a) })
+func claimGroupACLs(ctx context.Context, c *admin.Cluster, wanted, missing []security.ACL) error {
+	existing := slices.DeleteFunc(slices.Clone(wanted), func(a security.ACL) bool { return a.Type != kmsg.ACLResourceTypeGroup || slices.Contains(missing, a) })
 	if len(existing) == 0 {
 		return nil
 	}
-	if err := c.CreateACLs(ctx, existing); !errors.Is(err, kerr.ClusterAuthorizationFailed) { // A command that changes no ACL does not require ALTER.
+	if err := security.CreateACLs(ctx, c, existing); !errors.Is(err, kerr.ClusterAuthorizationFailed) { // A command that changes no ACL does not require ALTER.
 		return err
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 )
@@ -54,18 +54,18 @@ var roles = []struct {
 }
 
 // on parses the resource arguments and returns one ACL, without a principal, for each resource and operation.
-func (w *operationFlags) on(args []string) ([]admin.ACL, error) {
+func (w *operationFlags) on(args []string) ([]security.ACL, error) {
 	operations, err := aclOperations(w.operations)
 	if err != nil {
 		return nil, err
 	}
-	var targets []admin.ACL
+	var targets []security.ACL
 	for _, arg := range args {
-		r, err := admin.ParseACLResource(arg)
+		r, err := security.ParseACLResource(arg)
 		if err != nil {
 			return nil, exit.UsageError(err.Error())
 		}
-		known := admin.ACLOperations(r.Type)
+		known := security.ACLOperations(r.Type)
 		done := slices.Clone(operations)
 		for _, role := range roles {
 			if role.of == r.Type && (role.producer && w.produce || role.consumer && w.consume) {
@@ -83,10 +83,10 @@ func (w *operationFlags) on(args []string) ([]admin.ACL, error) {
 					resourceTypeName(r),
 					operationList(known)))
 			}
-			targets = append(targets, admin.ACL{ACLResource: r, Operation: operation})
+			targets = append(targets, security.ACL{ACLResource: r, Operation: operation})
 		}
 		if len(done) == 0 {
-			targets = append(targets, admin.ACL{ACLResource: r})
+			targets = append(targets, security.ACL{ACLResource: r})
 		}
 	}
 	return targets, nil
@@ -119,13 +119,13 @@ func operationList(all []kmsg.ACLOperation) string {
 }
 
 // resourceTypeName returns the resource type as it is written on the command line.
-func resourceTypeName(r admin.ACLResource) string {
+func resourceTypeName(r security.ACLResource) string {
 	kind, _, _ := strings.Cut(r.String(), ":")
 	return kind
 }
 
 // entries returns the ACLs that the flags and resource arguments specify, without duplicates.
-func (w *aclFlags) entries(args []string) ([]admin.ACL, error) {
+func (w *aclFlags) entries(args []string) ([]security.ACL, error) {
 	if !w.given() {
 		return nil, exit.UsageError("specify an operation: --produce, --consume or --operation")
 	}
@@ -140,7 +140,7 @@ func (w *aclFlags) entries(args []string) ([]admin.ACL, error) {
 }
 
 // filters returns ACL filters for the flags and resource arguments. An omitted field matches any value.
-func (w *aclFlags) filters(args []string) ([]admin.ACL, error) {
+func (w *aclFlags) filters(args []string) ([]security.ACL, error) {
 	if len(args)+len(w.allow)+len(w.deny) == 0 {
 		return nil, exit.UsageError("specify the ACLs to delete: give resources, or principals with --allow or --deny")
 	}
@@ -151,7 +151,7 @@ func (w *aclFlags) filters(args []string) ([]admin.ACL, error) {
 	return w.combined(args, hosts)
 }
 
-func (w *aclFlags) combined(args, hosts []string) ([]admin.ACL, error) {
+func (w *aclFlags) combined(args, hosts []string) ([]security.ACL, error) {
 	targets, err := w.on(args)
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (w *aclFlags) combined(args, hosts []string) ([]admin.ACL, error) {
 		if w.given() {
 			return nil, exit.UsageError("specify at least one resource for the operation")
 		}
-		targets = []admin.ACL{{}}
+		targets = []security.ACL{{}}
 	}
 	type side struct {
 		principal  string
@@ -176,7 +176,7 @@ func (w *aclFlags) combined(args, hosts []string) ([]admin.ACL, error) {
 	if len(sides) == 0 {
 		sides = []side{{}}
 	}
-	var entries []admin.ACL
+	var entries []security.ACL
 	for _, s := range sides {
 		if err := cli.CheckPrincipal(s.principal); err != nil {
 			return nil, err
@@ -194,7 +194,7 @@ func (w *aclFlags) combined(args, hosts []string) ([]admin.ACL, error) {
 }
 
 // listFilters returns the filters for `acl list`, which match all ACLs that apply to each resource.
-func listFilters(args []string, principal, host string, operations []string) ([]admin.ACL, error) {
+func listFilters(args []string, principal, host string, operations []string) ([]security.ACL, error) {
 	if err := cli.CheckPrincipal(principal); err != nil {
 		return nil, err
 	}
@@ -205,19 +205,19 @@ func listFilters(args []string, principal, host string, operations []string) ([]
 	if len(wanted) == 0 {
 		wanted = []kmsg.ACLOperation{0}
 	}
-	resources := make([]admin.ACLResource, max(1, len(args)))
+	resources := make([]security.ACLResource, max(1, len(args)))
 	for i, arg := range args {
-		if resources[i], err = admin.ParseACLResource(arg); err != nil {
+		if resources[i], err = security.ParseACLResource(arg); err != nil {
 			return nil, exit.UsageError(err.Error())
 		}
 		if resources[i].Pattern == kmsg.ACLResourcePatternTypeLiteral {
 			resources[i].Pattern = kmsg.ACLResourcePatternTypeMatch
 		}
 	}
-	var like []admin.ACL
+	var like []security.ACL
 	for _, r := range resources {
 		for _, o := range wanted {
-			like = append(like, admin.ACL{ACLResource: r, Principal: principal, Host: host, Operation: o})
+			like = append(like, security.ACL{ACLResource: r, Principal: principal, Host: host, Operation: o})
 		}
 	}
 	return like, nil

@@ -12,6 +12,9 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/declared"
+	"kvorum/admin/failure"
+	"kvorum/admin/reassign"
+	"kvorum/admin/reconcile"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/configs"
@@ -119,7 +122,7 @@ type applyOptions struct {
 	throttle      cli.ByteRate
 	maxConcurrent int
 	out           output.Printer
-	executor      admin.Declaring
+	executor      reconcile.Applier
 }
 
 func (d *applyOptions) add(cmd *cobra.Command) {
@@ -130,11 +133,11 @@ func (d *applyOptions) add(cmd *cobra.Command) {
 
 // show prints the plan and checks that the cluster would accept it. If passwords is true, the passwords that the plan sets must be available.
 func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired, passwords bool) (*declared.Plan, error) {
-	plan, err := c.Declare(ctx, want, d.prune)
+	plan, err := reconcile.Plan(ctx, c, want, d.prune)
 	if err != nil {
 		return nil, err
 	}
-	moves, err := c.DeclaredMoves(ctx, plan)
+	moves, err := reconcile.Moves(ctx, c, plan)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +150,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 		return nil, err
 	}
 	reportPatterns(ctx, cmd, c, want, plan)
-	d.executor = admin.Declaring{Cluster: c, Plan: plan}
+	d.executor = reconcile.Applier{Cluster: c, Plan: plan}
 	if passwords {
 		d.executor.Password = func(u declared.UserChange) (string, error) { return declaredPassword(env.Of(cmd), u) }
 	}
@@ -159,7 +162,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 
 // withFilePositions prefixes the error of each rejected topic with the file and line that declare the topic.
 func withFilePositions(plan *declared.Plan, err error) error {
-	var failed admin.Failures
+	var failed failure.Failures
 	if !errors.As(err, &failed) {
 		return err
 	}
@@ -192,7 +195,7 @@ func declaredPassword(vars env.Vars, u declared.UserChange) (string, error) {
 
 // apply executes the plan that show printed.
 func (d *applyOptions) apply(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
-	failed := admin.Failures{}
+	failed := failure.Failures{}
 	if d.out.IsTable() {
 		output.Fprintln(cmd.OutOrStdout())
 	}
@@ -224,7 +227,7 @@ const defaultThrottle = 50_000_000
 
 // move reassigns partitions so that topics have their declared replicas.
 func (d *applyOptions) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired) error {
-	moves, err := c.DeclaredMoves(ctx, d.executor.Plan)
+	moves, err := reconcile.Moves(ctx, c, d.executor.Plan)
 	if err != nil || len(moves) == 0 {
 		return err
 	}
@@ -238,7 +241,7 @@ func (d *applyOptions) move(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if maxConcurrent == 0 {
 		maxConcurrent = want.AtOnce
 	}
-	later, err := c.Move(ctx, moves, maxConcurrent, throttle)
+	later, err := reassign.Start(ctx, c, moves, maxConcurrent, throttle)
 	if err != nil {
 		return err
 	}

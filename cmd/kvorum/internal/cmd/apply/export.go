@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/declared"
+	"kvorum/admin/reconcile"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -41,7 +42,7 @@ func ExportCommand() *cobra.Command {
 				needs.Topic = func(name string) bool { return declared.MatchesAny(topics, name) }
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				state, err := c.DeclaredState(ctx, needs)
+				state, err := reconcile.State(ctx, c, needs)
 				if err != nil {
 					return err
 				}

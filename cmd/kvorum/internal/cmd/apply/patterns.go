@@ -9,6 +9,7 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/declared"
 	"kvorum/admin/guardrails"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cmd/acl"
 	guardrailcmd "kvorum/cmd/kvorum/internal/cmd/guardrail"
 	"kvorum/cmd/kvorum/internal/patterns"
@@ -25,10 +26,10 @@ func reportPatterns(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, w
 	for _, u := range want.Users {
 		principalNames = append(principalNames, "User:"+u.Name)
 	}
-	var created []admin.ACL
+	var created []security.ACL
 	for _, a := range plan.ACLs {
 		if a.Action == declared.Create {
-			created = append(created, admin.ACL{ACLResource: admin.ACLResource(a.Resource), Principal: a.Principal, Host: a.Host})
+			created = append(created, security.ACL{ACLResource: security.ACLResource(a.Resource), Principal: a.Principal, Host: a.Host})
 			principalNames = append(principalNames, a.Principal)
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"io"
 	"strings"
 
-	"kvorum/admin"
 	"kvorum/admin/declared"
+	"kvorum/admin/reassign"
+	"kvorum/admin/reconcile"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -15,7 +17,7 @@ import (
 var signs = map[declared.Action]string{declared.Create: "+", declared.Change: "~", declared.Delete: "-"}
 
 // writePlan prints the planned changes and a summary.
-func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
+func writePlan(to io.Writer, p *declared.Plan, moves []reassign.Move) error {
 	var text bytes.Buffer
 	losingData := 0
 	for _, t := range p.Topics {
@@ -28,10 +30,10 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 		writeUser(&text, u)
 	}
 	for _, a := range p.ACLs {
-		output.Fprintf(&text, "%s %s\n", signs[a.Action], admin.DeclaredACL(a.ACL))
+		output.Fprintf(&text, "%s %s\n", signs[a.Action], reconcile.DeclaredACL(a.ACL))
 	}
 	for _, q := range p.Quotas {
-		output.Fprintf(&text, "%s quota for %s\n", signs[q.Action], admin.QuotaEntity(q.QuotaEntity))
+		output.Fprintf(&text, "%s quota for %s\n", signs[q.Action], security.QuotaEntity(q.QuotaEntity))
 		for _, l := range q.Limits {
 			writeValue(&text, q.Action, l.Key, output.Quota(l.From), output.Quota(l.To))
 		}
@@ -62,7 +64,7 @@ func writePlan(to io.Writer, p *declared.Plan, moves []admin.Move) error {
 }
 
 // copiedSize describes how much data the brokers must copy for the reassignments, as far as the sizes are known.
-func copiedSize(moves []admin.Move) string {
+func copiedSize(moves []reassign.Move) string {
 	all := int64(0)
 	for _, m := range moves {
 		all += max(m.Bytes, 0) * int64(len(m.New()))
@@ -165,7 +167,7 @@ func irreversibleChanges(p *declared.Plan) string {
 	}
 	for _, a := range p.ACLs {
 		if a.Action == declared.Delete {
-			acls = append(acls, admin.DeclaredACL(a.ACL).String())
+			acls = append(acls, reconcile.DeclaredACL(a.ACL).String())
 		}
 	}
 	for _, g := range p.Guardrails {

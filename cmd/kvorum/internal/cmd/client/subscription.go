@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/clients"
+	"kvorum/admin/failure"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -201,7 +202,7 @@ func deleteSubscriptionCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				failed := admin.Failures{}
+				failed := failure.Failures{}
 				for _, name := range names {
 					if !slices.ContainsFunc(existing, func(s clients.Subscription) bool { return s.Name == name }) {
 						failed[name] = errors.New("subscription not found: list the subscriptions with `kvorum client subscription list`")

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/features"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -34,7 +34,7 @@ func checkDowngradeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			report, err := routes.Controllers.CheckDowngrade(cmd.Context(), args[0])
+			report, err := features.CheckDowngrade(cmd.Context(), routes.Controllers, args[0])
 			if err != nil {
 				return err
 			}
@@ -55,7 +55,7 @@ func checkDowngradeCommand() *cobra.Command {
 }
 
 // obstacleTables returns one table for each obstacle, because their sentences do not fit in columns.
-func obstacleTables(report *admin.DowngradeReport) (tables [][][]string) {
+func obstacleTables(report *features.DowngradeReport) (tables [][][]string) {
 	for _, o := range report.Obstacles {
 		refused := "no"
 		if o.Refused {

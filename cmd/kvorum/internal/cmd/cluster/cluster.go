@@ -12,6 +12,8 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/cluster"
+	"kvorum/admin/health"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -45,7 +47,7 @@ func infoCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster info\n  kvorum cluster info -b broker1:9092 -o json\n  kvorum cluster info --metrics node1:9400,node2:9400,node3:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				info, err := c.Info(ctx)
+				info, err := cluster.Describe(ctx, c)
 				if err != nil {
 					return err
 				}
@@ -54,9 +56,9 @@ func infoCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				shown := struct {
-					*admin.ClusterInfo
-					Nodes []admin.NodeState `json:"nodes,omitempty"`
-				}{info, c.Nodes(ctx, addresses, nodeQueryTimeout)}
+					*cluster.Info
+					Nodes []health.NodeState `json:"nodes,omitempty"`
+				}{info, health.ClusterNodes(ctx, c, addresses, nodeQueryTimeout)}
 				if out.IsTable() {
 					output.Fprintf(cmd.OutOrStdout(), "cluster %s: %s, %s, %s, %s\n\n", info.ClusterID,
 						output.Count(len(info.Brokers), "broker"), output.Count(info.Topics, "topic"), output.Count(info.Partitions, "partition"),
@@ -80,7 +82,7 @@ func infoCommand(flags *connect.BrokerFlags) *cobra.Command {
 const nodeQueryTimeout = 5 * time.Second
 
 // nodeRows returns the table of nodes, or nil if no node was queried.
-func nodeRows(nodes []admin.NodeState) [][]string {
+func nodeRows(nodes []health.NodeState) [][]string {
 	if len(nodes) == 0 {
 		return nil
 	}
@@ -107,7 +109,7 @@ func nodeRows(nodes []admin.NodeState) [][]string {
 }
 
 // brokerRows returns the table of brokers. status may be nil.
-func brokerRows(brokers []admin.BrokerInfo, status *balancer.Status) [][]string {
+func brokerRows(brokers []cluster.BrokerInfo, status *balancer.Status) [][]string {
 	rows := [][]string{{"BROKER", "HOST", "PORT", "RACK", "STATE", "LEADERS", "REPLICAS"}}
 	for _, b := range brokers {
 		rows = append(rows, []string{strconv.Itoa(int(b.ID)), b.Host, strconv.Itoa(int(b.Port)), output.OrDash(b.Rack),
@@ -131,13 +133,13 @@ func brokersCommand(flags *connect.BrokerFlags) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				probe := balancing.Probe(ctx, c)
-				info, err := c.Info(ctx)
+				info, err := cluster.Describe(ctx, c)
 				status := probe()
 				if err != nil {
 					return err
 				}
 				type annotated struct {
-					admin.BrokerInfo
+					cluster.BrokerInfo
 					brokerMarks
 				}
 				shown := make([]annotated, len(info.Brokers))
@@ -164,14 +166,14 @@ func unregisterCommand(flags *connect.BrokerFlags) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				if cli.Prompts(cmd) { // Check the preconditions before asking.
-					if err := c.Unregister(ctx, broker, true); err != nil {
+					if err := cluster.Unregister(ctx, c, broker, true); err != nil {
 						return err
 					}
 				}
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, fmt.Sprintf("Unregister broker %d", broker)); err != nil {
 					return err
 				}
-				if err := c.Unregister(ctx, broker, dryRun); err != nil {
+				if err := cluster.Unregister(ctx, c, broker, dryRun); err != nil {
 					return err
 				}
 				return output.ReportResult(cmd, dryRun, "unregister", "unregistered", []string{fmt.Sprintf("broker %d", broker)})
@@ -198,7 +200,7 @@ func logDirsCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster log-dirs\n  kvorum cluster log-dirs --of 1,2 --topics",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				dirs, err := c.LogDirs(ctx, brokers)
+				dirs, err := cluster.LogDirs(ctx, c, brokers)
 				if err != nil {
 					return err
 				}

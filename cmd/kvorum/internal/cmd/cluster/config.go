@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -45,7 +46,7 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				shown := []admin.BrokerConfig{}
+				shown := []cluster.BrokerConfig{}
 				rows := [][]string{{"KEY", "VALUE", "SOURCE", "DEFAULT"}}
 				for _, f := range described {
 					if !all && len(keys) == 0 && f.Source == "DEFAULT_CONFIG" {
@@ -113,7 +114,7 @@ func alterBrokers(cmd *cobra.Command, flags *connect.BrokerFlags, broker int32, 
 		if err := a.confirm(ctx, cmd, c); err != nil {
 			return err
 		}
-		var changes []admin.ConfigChange
+		var changes []cluster.ConfigChange
 		var err error
 		if dryRun {
 			changes, err = a.check(ctx, c)
@@ -150,14 +151,14 @@ func (a *alteration) checkNames(ctx context.Context, c *admin.Cluster) error {
 }
 
 // check validates the alteration and returns the changes that do would make.
-func (a *alteration) check(ctx context.Context, c *admin.Cluster) ([]admin.ConfigChange, error) {
+func (a *alteration) check(ctx context.Context, c *admin.Cluster) ([]cluster.ConfigChange, error) {
 	if err := a.checkNames(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := a.do(ctx, c, true); err != nil {
 		return nil, err
 	}
-	return c.BrokerConfigChanges(ctx, a.broker, a.set, a.remove)
+	return cluster.BrokerConfigChanges(ctx, c, a.broker, a.set, a.remove)
 }
 
 // retentionDefaults are the dynamic broker configs that determine when the records of a topic without overrides are deleted.
@@ -184,5 +185,5 @@ func (a *alteration) confirm(ctx context.Context, cmd *cobra.Command, c *admin.C
 }
 
 func (a *alteration) do(ctx context.Context, c *admin.Cluster, dryRun bool) error {
-	return configs.WithStaticHint(c.AlterBrokerConfigs(ctx, a.broker, a.set, a.remove, dryRun), slices.Sorted(maps.Keys(a.set)))
+	return configs.WithStaticHint(cluster.AlterBrokerConfigs(ctx, c, a.broker, a.set, a.remove, dryRun), slices.Sorted(maps.Keys(a.set)))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -117,7 +118,7 @@ func (e *editing) run(ctx context.Context, cmd *cobra.Command, path string, befo
 
 // dynamicConfigs returns the dynamic configs and, separately, the names of the sensitive ones.
 func dynamicConfigs(ctx context.Context, c *admin.Cluster, broker int32) (set map[string]string, hidden []string, err error) {
-	configs, err := c.BrokerConfigs(ctx, broker)
+	configs, err := cluster.BrokerConfigs(ctx, c, broker)
 	if err != nil {
 		return nil, nil, err
 	}

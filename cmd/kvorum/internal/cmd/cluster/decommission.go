@@ -10,6 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -88,7 +89,7 @@ type decommissionReport struct {
 	Replicas int   `json:"replicas"`
 	Bytes    int64 `json:"bytes"`
 	// Moves is set in a dry run.
-	Moves []admin.Move `json:"moves,omitempty"`
+	Moves []reassign.Move `json:"moves,omitempty"`
 	// Voter is true if the node is also a controller, which a decommission does not remove from the quorum.
 	Voter bool `json:"voter"`
 }
@@ -132,7 +133,7 @@ func (d *decommission) work() string {
 }
 
 // preview prints the result of a dry run.
-func (d *decommission) preview(moves []admin.Move) error {
+func (d *decommission) preview(moves []reassign.Move) error {
 	if d.report.Moves = moves; d.out.IsTable() && len(moves) > 0 {
 		rows := [][]string{{"PARTITION", "FROM", "TO", "SIZE"}}
 		for _, m := range moves {

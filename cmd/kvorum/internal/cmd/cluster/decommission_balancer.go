@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/clock"
@@ -95,7 +95,7 @@ func (d *decommission) startWithBalancer(ctx context.Context, client *balancing.
 
 // previewWithBalancer lists the moves that the client would plan. The controller has accepted the decommission, but plans only after it starts.
 func (d *decommission) previewWithBalancer(ctx context.Context) error {
-	var moves []admin.Move
+	var moves []reassign.Move
 	if drain, err := balancing.PlanDrain(ctx, d.cluster, d.report.Broker); err != nil {
 		output.Fprintf(d.cmd.ErrOrStderr(), "warning: cannot list the moves: %v\n", err)
 	} else if moves = remainingMoves(drain); len(moves) == d.report.Replicas {

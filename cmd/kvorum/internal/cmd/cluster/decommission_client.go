@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -62,14 +62,14 @@ func (d *decommission) fromClient(ctx context.Context) error {
 // startDrain starts the planned reassignments. An explicit --throttle also applies to the reassignments of an earlier run.
 func (d *decommission) startDrain(ctx context.Context, drain *balancing.Drain) error {
 	if d.throttle > 0 && len(drain.Moving) > 0 {
-		if err := d.cluster.Throttle(ctx, partitions.MovesOf(drain.Moving), int64(d.throttle)); err != nil {
+		if err := reassign.Throttle(ctx, d.cluster, partitions.MovesOf(drain.Moving), int64(d.throttle)); err != nil {
 			return err
 		}
 	}
 	if len(drain.Planned) == 0 {
 		return nil
 	}
-	_, err := d.cluster.Move(ctx, drain.Planned, 0, cmp.Or(int64(d.throttle), defaultDrainThrottle))
+	_, err := reassign.Start(ctx, d.cluster, drain.Planned, 0, cmp.Or(int64(d.throttle), defaultDrainThrottle))
 	return err
 }
 
@@ -91,7 +91,7 @@ func (d *decommission) awaitDrain(ctx context.Context, drain *balancing.Drain) (
 
 // finishFromClient unregisters an empty broker unless it is running. Only the balancer can keep a running broker from registering again.
 func (d *decommission) finishFromClient(ctx context.Context, drain *balancing.Drain) error {
-	if err := d.cluster.Unthrottle(ctx, nil); err != nil { // The reassignments of a run that did not wait have left their throttle.
+	if err := reassign.Unthrottle(ctx, d.cluster, nil); err != nil { // The reassignments of a run that did not wait have left their throttle.
 		return fmt.Errorf("broker %d has no replicas, but the replication throttle was not removed: %w", d.report.Broker, err)
 	}
 	if drain.Running {
@@ -111,16 +111,16 @@ func (d *decommission) finishFromClient(ctx context.Context, drain *balancing.Dr
 
 // cancelFromClient cancels every reassignment that removes a replica from the broker.
 func (d *decommission) cancelFromClient(ctx context.Context) error {
-	moving, err := d.cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, d.cluster)
 	if err != nil {
 		return err
 	}
-	if moving = slices.DeleteFunc(moving, func(m admin.Moving) bool { return !slices.Contains(m.Removing, d.report.Broker) }); len(moving) == 0 {
+	if moving = slices.DeleteFunc(moving, func(m reassign.Moving) bool { return !slices.Contains(m.Removing, d.report.Broker) }); len(moving) == 0 {
 		return d.nothingToCancel()
 	}
 	d.report.State, d.report.Replicas, d.report.Bytes = stageDraining, len(moving), -1
 	if !d.dryRun {
-		if err := errors.Join(d.cluster.CancelMoves(ctx, moving), d.cluster.Unthrottle(ctx, nil)); err != nil {
+		if err := errors.Join(reassign.CancelMoves(ctx, d.cluster, moving), reassign.Unthrottle(ctx, d.cluster, nil)); err != nil {
 			return fmt.Errorf("cancel the decommission of broker %d: %w", d.report.Broker, err)
 		}
 	}
@@ -129,7 +129,7 @@ func (d *decommission) cancelFromClient(ctx context.Context) error {
 }
 
 // remainingMoves returns the reassignments that take replicas off the broker, whether they are in progress or planned.
-func remainingMoves(drain *balancing.Drain) []admin.Move {
+func remainingMoves(drain *balancing.Drain) []reassign.Move {
 	moves := partitions.MovesOf(drain.Moving)
 	for i, m := range drain.Moving {
 		if m.Bytes >= 0 {
@@ -140,7 +140,7 @@ func remainingMoves(drain *balancing.Drain) []admin.Move {
 }
 
 // bytesOf returns the data that moves copy, or -1 if the size of any partition is unknown.
-func bytesOf(moves []admin.Move) (total int64) {
+func bytesOf(moves []reassign.Move) (total int64) {
 	for _, m := range moves {
 		if m.Bytes < 0 {
 			return -1

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/features"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -28,7 +29,7 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum cluster features\n  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade --execute",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				report, err := c.Features(ctx)
+				report, err := features.Describe(ctx, c)
 				if err != nil {
 					return err
 				}
@@ -37,11 +38,11 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 		},
 	}
 	out.Add(cmd)
-	cmd.AddCommand(featuresChange(flags, admin.Raise), featuresChange(flags, admin.Lower), checkDowngradeCommand())
+	cmd.AddCommand(featuresChange(flags, features.Raise), featuresChange(flags, features.Lower), checkDowngradeCommand())
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func featureRows(features []admin.FeatureState) [][]string {
+func featureRows(features []features.State) [][]string {
 	rows := [][]string{{"FEATURE", "LEVEL", "UPGRADABLE TO", "BLOCKED BY"}}
 	for _, f := range features {
 		highest := "-"
@@ -55,7 +56,7 @@ func featureRows(features []admin.FeatureState) [][]string {
 
 // nodeFeatureRows returns a table with one column per feature. An asterisk marks a feature whose level the node accepts without serving the feature
 // to clients.
-func nodeFeatureRows(report *admin.FeatureReport) [][]string {
+func nodeFeatureRows(report *features.Report) [][]string {
 	heading := []string{"NODE", "ROLE"}
 	for _, f := range report.Features {
 		heading = append(heading, strings.TrimSuffix(f.Name, ".version"))
@@ -65,7 +66,7 @@ func nodeFeatureRows(report *admin.FeatureReport) [][]string {
 		row := []string{strconv.Itoa(int(n.ID)), n.Role}
 		for _, f := range report.Features {
 			r, supported := n.Supported[f.Name]
-			text := fmt.Sprintf("%s to %s", admin.LevelOf(f.Name, r.Min), admin.LevelOf(f.Name, r.Max))
+			text := fmt.Sprintf("%s to %s", features.LevelOf(f.Name, r.Min), features.LevelOf(f.Name, r.Max))
 			switch {
 			case n.Error != "":
 				text = "?"
@@ -87,7 +88,7 @@ func nodeFeatureRows(report *admin.FeatureReport) [][]string {
 	return rows
 }
 
-func nextLevelRows(features []admin.FeatureState) [][]string {
+func nextLevelRows(features []features.State) [][]string {
 	rows := [][]string{{"NEXT LEVELS", "", "ADDS", "REVERSIBLE"}}
 	for _, f := range features {
 		for _, n := range f.Next {
@@ -104,7 +105,7 @@ func reversible(irreversible bool) string {
 	return "yes"
 }
 
-func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Command {
+func featuresChange(flags *connect.BrokerFlags, d features.Direction) *cobra.Command {
 	var dryRun, execute bool
 	var out output.Printer
 	cmd := &cobra.Command{
@@ -118,7 +119,7 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 			"longer need to roll back.",
 		Example: "  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade metadata.version=4.4 --execute",
 	}
-	if d == admin.Lower {
+	if d == features.Lower {
 		cmd.Use, cmd.Short, cmd.Args = "downgrade FEATURE=LEVEL...", "Lower feature levels, if no metadata would be lost", cobra.MinimumNArgs(1)
 		cmd.Long = "Lower the given feature levels. Level 0 disables a feature. The controller rejects a\n" +
 			"metadata.version downgrade past a level that changed the metadata format."
@@ -131,17 +132,17 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 			return err
 		}
 		return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-			changes, err := c.PlanFeatures(ctx, wanted)
+			changes, err := features.Plan(ctx, c, wanted)
 			if err != nil {
 				return err
 			}
-			if len(changes) > 0 && d == admin.Raise {
+			if len(changes) > 0 && d == features.Raise {
 				if err := cli.ConfirmPlan(ctx, cmd, c, changeRows(changes, true), "Upgrade these feature levels"); err != nil {
 					return err
 				}
 			}
 			if len(changes) > 0 {
-				if err := c.ChangeFeatures(ctx, changes, d, dryRun); err != nil {
+				if err := features.Apply(ctx, c, changes, d, dryRun); err != nil {
 					return err
 				}
 			}
@@ -154,7 +155,7 @@ func featuresChange(flags *connect.BrokerFlags, d admin.Direction) *cobra.Comman
 	cmd.MarkFlagsMutuallyExclusive("dry-run", "execute")
 	out.Add(cmd)
 	cli.Declare(cli.Changes, cmd)
-	if d == admin.Raise {
+	if d == features.Raise {
 		cli.AddYes(cmd, nil)
 	}
 	return cmd
@@ -182,7 +183,7 @@ func parseLevels(args []string) (map[string]int16, error) {
 	return wanted, nil
 }
 
-func changeRows(changes []admin.FeatureChange, dryRun bool) [][]string {
+func changeRows(changes []features.Change, dryRun bool) [][]string {
 	result := "changed"
 	if dryRun {
 		result = "would change"

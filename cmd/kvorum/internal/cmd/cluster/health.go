@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/health"
 	"kvorum/admin/scrub"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
@@ -43,7 +44,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 				probe, unscrubbed := balancing.Probe(ctx, c), scrub.ProbeAge(ctx, c)
 				defer unscrubbed()
 				defer probe()
-				h, err := c.Health(ctx)
+				h, err := health.Check(ctx, c)
 				if err != nil {
 					return err
 				}
@@ -51,8 +52,8 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				h.AddNodes(c.Nodes(ctx, addresses, nodeQueryTimeout))
-				for _, findings := range [][]admin.Finding{h.Findings, h.Warnings} {
+				h.AddNodes(health.ClusterNodes(ctx, c, addresses, nodeQueryTimeout))
+				for _, findings := range [][]health.Finding{h.Findings, h.Warnings} {
 					advice.AddCommands(findings)
 					for i := range findings {
 						findings[i].Remedy = flags.AddToAdvice(cmd, findings[i].Remedy)
@@ -64,7 +65,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				if !out.IsTable() {
 					err = out.Print(cmd, struct {
-						*admin.Health
+						*health.Report
 						Advisories []advisory `json:"advisories,omitempty"`
 						Unscrubbed int        `json:"oldest_unscrubbed_hours,omitempty"`
 					}{h, advisories, int(unscrubbed().Hours())}, nil)
@@ -83,7 +84,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health, unscrubbedHours int) {
+func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *health.Report, unscrubbedHours int) {
 	w := cmd.OutOrStdout()
 	state, brokers := "healthy", "brokers"
 	if !h.Healthy {
@@ -116,8 +117,8 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *admin.Health,
 	}
 }
 
-func headline(f *admin.Finding) string {
-	if f.Of == admin.OfPartitions {
+func headline(f *health.Finding) string {
+	if f.Of == health.OfPartitions {
 		return output.CountWithVerb(len(f.Partitions), "partition") + " " + f.Problem
 	}
 	return f.Problem

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/problem"
 )
@@ -18,12 +18,12 @@ var numbers = regexp.MustCompile(`[0-9]+`)
 
 // findingGroup is a finding together with its repetitions by other brokers.
 type findingGroup struct {
-	admin.Finding
-	repeats []admin.Finding
+	health.Finding
+	repeats []health.Finding
 }
 
 // groupFindings groups the problems of an outage that differ only in numbers, such as the broker's ID and the source port of its connection.
-func groupFindings(findings []admin.Finding) (groups []findingGroup) {
+func groupFindings(findings []health.Finding) (groups []findingGroup) {
 	indexes := map[[3]string]int{}
 	for _, f := range findings {
 		key := [3]string{f.Kind, numbers.ReplaceAllString(f.Problem, "0"), f.Remedy}

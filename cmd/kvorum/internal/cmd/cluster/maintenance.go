@@ -11,6 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/health"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/env"
@@ -114,7 +117,7 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 					return err
 				}
 			}
-			m, err := c.Maintenance(ctx, broker, start)
+			m, err := reassign.PlanMaintenance(ctx, c, broker, start)
 			switch {
 			case err != nil || dryRun:
 			case start:
@@ -125,7 +128,7 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if m.Live, err = c.Answers(ctx, broker); err != nil {
+			if m.Live, err = cluster.Responds(ctx, c, broker); err != nil {
 				return err
 			}
 			return showMaintenance(cmd, &out, m, start && !dryRun, dryRun)
@@ -140,13 +143,13 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 // healthy returns an error that lists the cluster's problems, or nil if there are none. It ignores the problems of mirrors, so that an outage of another
 // cluster cannot stall a rolling restart or keep a restarted pod unready.
 func healthy(ctx context.Context, c *admin.Cluster) error {
-	h, err := c.Health(ctx)
+	h, err := health.Check(ctx, c)
 	if err != nil {
 		return err
 	}
 	var wrong []string
 	for i := range h.Findings {
-		if f := &h.Findings[i]; f.Of != admin.OfMirrors {
+		if f := &h.Findings[i]; f.Of != health.OfMirrors {
 			wrong = append(wrong, headline(f))
 		}
 	}
@@ -173,11 +176,11 @@ func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 				if showsAll(cmd) || broker < 0 && !cmd.Flags().Changed("broker") {
 					return showAllMaintenance(ctx, cmd, c, &out)
 				}
-				m, err := c.Maintenance(ctx, broker, true)
+				m, err := reassign.PlanMaintenance(ctx, c, broker, true)
 				if err != nil {
 					return err
 				}
-				if m.Live, err = c.Answers(ctx, broker); err != nil {
+				if m.Live, err = cluster.Responds(ctx, c, broker); err != nil {
 					return err
 				}
 				return showMaintenance(cmd, &out, m, true, true)
@@ -195,27 +198,28 @@ func maintenanceStatus(flags *connect.BrokerFlags) *cobra.Command {
 const pollInterval = 100 * time.Millisecond
 
 // executeMaintenance reorders replicas and elects leaders until nothing is left to do or maxWait has elapsed. The result describes any remaining work.
-func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, start bool, maxWait time.Duration) (*admin.Maintenance,
-	error) {
+func executeMaintenance(
+	ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *reassign.Maintenance, start bool, maxWait time.Duration,
+) (*reassign.Maintenance, error) {
 	p := output.NewProgress(cmd)
 	defer p.End()
 	created, planned := m.Reordered, map[string]bool{}
 	for _, r := range created {
 		planned[output.PartitionName(r.Topic, r.Partition)] = true
 	}
-	err := c.Reorder(ctx, m, func(done int) {
+	err := reassign.Reorder(ctx, c, m, func(done int) {
 		p.Update("%s %d of %d partitions reordered", output.ProgressBar(done, len(created)), done, len(created))
 	})
 	if err != nil {
 		return nil, err
 	}
 	for deadline := time.Now().Add(maxWait); ; {
-		held, failed := c.ElectFor(ctx, m.Broker, !start)
-		if m, err = c.Maintenance(ctx, m.Broker, start); err != nil {
+		held, failed := reassign.ElectFor(ctx, c, m.Broker, !start)
+		if m, err = reassign.PlanMaintenance(ctx, c, m.Broker, start); err != nil {
 			return nil, err
 		}
 		if !start { // The new plan can include partitions that the first one left out.
-			m.Reordered = slices.DeleteFunc(m.Reordered, func(r admin.Move) bool { return !planned[output.PartitionName(r.Topic, r.Partition)] })
+			m.Reordered = slices.DeleteFunc(m.Reordered, func(r reassign.Move) bool { return !planned[output.PartitionName(r.Topic, r.Partition)] })
 		}
 		done := held == 0 && failed == nil && len(m.Reordered) == 0 && (!start || m.Leads <= len(m.Alone))
 		if done || time.Now().After(deadline) {
@@ -231,7 +235,7 @@ func executeMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 
 // showMaintenance prints m. If check is true, it returns an exit.UnhealthyError if the broker cannot be stopped safely. planned is true if the reordering
 // has not been executed.
-func showMaintenance(cmd *cobra.Command, out *output.Printer, m *admin.Maintenance, check, planned bool) error {
+func showMaintenance(cmd *cobra.Command, out *output.Printer, m *reassign.Maintenance, check, planned bool) error {
 	heading := "REORDERED"
 	if planned {
 		heading = "TO REORDER"
@@ -247,7 +251,7 @@ func showMaintenance(cmd *cobra.Command, out *output.Printer, m *admin.Maintenan
 }
 
 // checkStoppable returns an exit.UnhealthyError if the broker cannot be stopped safely.
-func checkStoppable(m *admin.Maintenance) error {
+func checkStoppable(m *reassign.Maintenance) error {
 	switch {
 	case len(m.Alone) > 0 && !m.Live:
 		return exit.UnhealthyError(fmt.Sprintf("broker %d is not responding, and %s offline without it: start the broker (run `kvorum cluster health` for details)",

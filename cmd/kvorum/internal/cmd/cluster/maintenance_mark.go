@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/clock"
@@ -19,7 +20,9 @@ import (
 
 // startMaintenance stops the balancer and then moves leadership off the broker. A client that cannot reach the balancer continues with a warning,
 // because the balancer also recognizes maintenance by the replica order.
-func startMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, maxWait time.Duration) (*admin.Maintenance, error) {
+func startMaintenance(
+	ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *reassign.Maintenance, maxWait time.Duration,
+) (*reassign.Maintenance, error) {
 	client := balancing.New(c)
 	marked, err := client.MarkMaintenance(ctx, m.Broker)
 	if err != nil {
@@ -29,7 +32,7 @@ func startMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster,
 		if err := awaitBalancerMoves(ctx, cmd, client, m.Broker, maxWait); err != nil {
 			return nil, err
 		}
-		if m, err = c.Maintenance(ctx, m.Broker, true); err != nil { // The balancer's moves may have changed the replicas.
+		if m, err = reassign.PlanMaintenance(ctx, c, m.Broker, true); err != nil { // The balancer's moves may have changed the replicas.
 			return nil, err
 		}
 	}
@@ -67,11 +70,11 @@ func awaitBalancerMoves(ctx context.Context, cmd *cobra.Command, client *balanci
 
 // stopMaintenance restores the broker's share of leadership, and then lets the balancer continue. It removes the mark even if leadership could not be
 // restored, because a balancer that is running restores it later.
-func stopMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *admin.Maintenance, maxWait time.Duration) (*admin.Maintenance, error) {
+func stopMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, m *reassign.Maintenance, maxWait time.Duration) (*reassign.Maintenance, error) {
 	broker := m.Broker
 	if len(m.Reordered) > 0 { // Reordering fails for a partition that the balancer is moving, and a rolling restart must not wait for that move.
 		status := balancing.Probe(ctx, c)()
-		m.Reordered = slices.DeleteFunc(m.Reordered, func(r admin.Move) bool { return balancing.GoalOf(status, r.Topic, r.Partition) != "" })
+		m.Reordered = slices.DeleteFunc(m.Reordered, func(r reassign.Move) bool { return balancing.GoalOf(status, r.Topic, r.Partition) != "" })
 	}
 	m, err := executeMaintenance(ctx, cmd, c, m, false, maxWait)
 	found, failed := balancing.New(c).ClearMaintenance(ctx, broker)

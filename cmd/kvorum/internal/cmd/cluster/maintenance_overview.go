@@ -8,12 +8,14 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 // maintenanceState is a broker's row in the overview of all brokers.
 type maintenanceState struct {
-	*admin.Maintenance
+	*reassign.Maintenance
 	// Drained is set if other brokers lead, and are the preferred leaders of, all partitions that they can lead.
 	Drained bool `json:"drained"`
 	// SafeToStop is set if the status command would succeed for this broker.
@@ -22,7 +24,7 @@ type maintenanceState struct {
 	Marked bool `json:"maintenance_mark,omitempty"`
 }
 
-func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
+func maintenanceStateOf(m *reassign.Maintenance) maintenanceState {
 	drained := m.Replicas == 0 || m.Preferred == 0 && m.Leads <= len(m.Alone) && m.Replicas > len(m.Alone)
 	return maintenanceState{Maintenance: m, Drained: drained, SafeToStop: checkStoppable(m) == nil}
 }
@@ -31,16 +33,16 @@ func maintenanceStateOf(m *admin.Maintenance) maintenanceState {
 func showAllMaintenance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer) error {
 	probe := balancing.Probe(ctx, c)
 	defer probe()
-	info, err := c.Info(ctx)
+	info, err := cluster.Describe(ctx, c)
 	if err != nil {
 		return err
 	}
 	states := []maintenanceState{}
 	rows := [][]string{{"BROKER", "LIVE", "DRAINED", "SAFE TO STOP", "REPLICAS", "LEADER OF", "OFFLINE IF STOPPED", "UNDER MIN ISR IF STOPPED"}}
 	for _, b := range info.Brokers {
-		m := &admin.Maintenance{Broker: b.ID, Alone: []string{}, Short: []string{}, Reordered: []admin.Move{}}
+		m := &reassign.Maintenance{Broker: b.ID, Alone: []string{}, Short: []string{}, Reordered: []reassign.Move{}}
 		if b.Replicas > 0 {
-			if m, err = c.Maintenance(ctx, b.ID, true); err != nil {
+			if m, err = reassign.PlanMaintenance(ctx, c, b.ID, true); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/clone"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -79,7 +81,7 @@ func (f *cloneFlags) copies() (map[string]string, error) {
 
 func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admin.Cluster, names []string, topics map[string]string) error {
 	name := names[len(names)-1]
-	plan, missing := from.PlanGroupClone(ctx, names[0], to, name, topics)
+	plan, missing := clone.PlanGroup(ctx, from, names[0], to, name, topics)
 	if len(plan) == 0 {
 		return missing
 	}
@@ -89,16 +91,16 @@ func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admi
 			output.NumberOrDash(o.New), string(o.FoundBy)})
 	}
 	if !f.dryRun {
-		seeks := make([]admin.Seek, len(plan))
+		seeks := make([]groups.Seek, len(plan))
 		for i := range plan {
 			seeks[i] = plan[i].Seek
 		}
-		if slices.ContainsFunc(seeks, func(s admin.Seek) bool { return s.Old >= 0 }) {
+		if slices.ContainsFunc(seeks, func(s groups.Seek) bool { return s.Old >= 0 }) {
 			if err := cli.ConfirmPlan(ctx, cmd, to, rows, "Overwrite the committed offsets of group "+name); err != nil {
 				return err
 			}
 		}
-		if err := to.Seek(ctx, name, seeks); err != nil {
+		if err := groups.ResetOffsets(ctx, to, name, seeks); err != nil {
 			return err
 		}
 	}

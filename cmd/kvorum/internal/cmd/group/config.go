@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -46,8 +48,8 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func selectConfigs(ctx context.Context, c *admin.Cluster, group string, keys []string) ([]admin.BrokerConfig, error) {
-	all, err := c.GroupConfigs(ctx, group)
+func selectConfigs(ctx context.Context, c *admin.Cluster, group string, keys []string) ([]cluster.BrokerConfig, error) {
+	all, err := groups.Configs(ctx, c, group)
 	if err != nil {
 		return nil, err
 	}
@@ -95,12 +97,12 @@ func configDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func alterConfigs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, group string, set map[string]string, remove []string, dryRun bool) (err error) {
-	if err := c.AlterGroupConfigs(ctx, group, set, remove, dryRun); err != nil {
+	if err := groups.AlterConfigs(ctx, c, group, set, remove, dryRun); err != nil {
 		return configs.SuggestName(err, config.ScopeGroup, slices.Sorted(maps.Keys(set)))
 	}
-	var changes []admin.ConfigChange
+	var changes []cluster.ConfigChange
 	if dryRun {
-		if changes, err = c.GroupConfigChanges(ctx, group, set, remove); err != nil {
+		if changes, err = groups.ConfigChanges(ctx, c, group, set, remove); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -25,11 +27,11 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 					err = checkDeletable(ctx, c, names)
 				}
 				// There is nothing to confirm if the check has rejected every group.
-				if rejected, _ := errors.AsType[admin.Failures](err); !dryRun && len(rejected) < len(names) {
+				if rejected, _ := errors.AsType[failure.Failures](err); !dryRun && len(rejected) < len(names) {
 					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("group", names)+" and all committed offsets"); err != nil {
 						return err
 					}
-					err = c.DeleteGroups(ctx, names...)
+					err = groups.Delete(ctx, c, names...)
 				}
 				if ifExists {
 					names, err = output.SkipFailures(cmd, names, err, kerr.GroupIDNotFound, "does not exist")
@@ -47,8 +49,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 // checkDeletable returns Failures for the groups that do not exist or have members. DeleteGroups has no validate-only mode.
 func checkDeletable(ctx context.Context, c *admin.Cluster, names []string) error {
-	groups, err := c.DescribeGroups(ctx, names...)
-	failed := admin.Failures{}
+	groups, err := groups.Describe(ctx, c, names...)
+	failed := failure.Failures{}
 	if err != nil && !errors.As(err, &failed) {
 		return err
 	}

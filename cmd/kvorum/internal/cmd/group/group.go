@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -37,7 +38,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum group describe billing\n  kvorum group describe billing audit --summary\n  kvorum group describe billing -o json",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				groups, failed := c.DescribeGroups(ctx, names...)
+				groups, failed := groups.Describe(ctx, c, names...)
 				if len(groups) == 0 {
 					return failed
 				}
@@ -56,9 +57,9 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // warnOfUnknownLag keeps a total lag that omits partitions from looking like a group that has caught up.
-func warnOfUnknownLag(cmd *cobra.Command, groups []admin.Group) {
-	for _, g := range groups {
-		unknown := slices.DeleteFunc(slices.Clone(g.Offsets), func(o admin.GroupOffset) bool { return o.Lag >= 0 || o.Error == "" })
+func warnOfUnknownLag(cmd *cobra.Command, described []groups.Group) {
+	for _, g := range described {
+		unknown := slices.DeleteFunc(slices.Clone(g.Offsets), func(o groups.Offset) bool { return o.Lag >= 0 || o.Error == "" })
 		if len(unknown) > 0 {
 			output.Fprintf(cmd.ErrOrStderr(), "warning: the total lag of group %s omits %s, such as %s-%d (%s): run `kvorum cluster health`\n",
 				g.Name, output.Count(len(unknown), "partition"), unknown[0].Topic, unknown[0].Partition, unknown[0].Error)
@@ -69,7 +70,7 @@ func warnOfUnknownLag(cmd *cobra.Command, groups []admin.Group) {
 	}
 }
 
-func groupTables(groups []admin.Group) (heads, offsets [][]string) {
+func groupTables(groups []groups.Group) (heads, offsets [][]string) {
 	heads = [][]string{{"GROUP", "COORDINATOR", "STATE", "ASSIGNOR", "MEMBERS", "TOTAL LAG"}}
 	offsets = [][]string{{"GROUP", "TOPIC", "PARTITION", "COMMITTED", "START", "END", "LAG", "MEMBER", "CLIENT", "HOST"}}
 	for _, g := range groups {
@@ -84,7 +85,7 @@ func groupTables(groups []admin.Group) (heads, offsets [][]string) {
 }
 
 // memberTable returns the table of members. It includes members without partitions, which the per-partition table does not show.
-func memberTable(groups []admin.Group) [][]string {
+func memberTable(groups []groups.Group) [][]string {
 	rows := [][]string{{"GROUP", "MEMBER", "CLIENT", "HOST", "EPOCH", "PARTITIONS", "LAG"}}
 	for _, g := range groups {
 		for _, m := range g.Members {
@@ -101,7 +102,7 @@ func memberTable(groups []admin.Group) [][]string {
 // shownRebalances is the maximum number of rebalances per group in table output. JSON output has all known rebalances.
 const shownRebalances = 5
 
-func rebalanceTable(groups []admin.Group) [][]string {
+func rebalanceTable(groups []groups.Group) [][]string {
 	rows := [][]string{{"GROUP", "REBALANCED", "EPOCH", "MEMBERS", "REASON"}}
 	for _, g := range groups {
 		for _, r := range g.Rebalances[max(len(g.Rebalances)-shownRebalances, 0):] {

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -32,13 +34,13 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				groups, missing := summarizeAll(ctx, c)
-				if groups == nil {
+				summaries, missing := summarizeAll(ctx, c)
+				if summaries == nil {
 					return missing
 				}
-				groups = slices.DeleteFunc(groups, func(g admin.GroupSummary) bool { return !selected(&g, states, topics) })
-				warnOfIncompleteLag(cmd, groups)
-				return errors.Join(out.Print(cmd, groups, summaryTable(groups)), missing)
+				summaries = slices.DeleteFunc(summaries, func(g groups.Summary) bool { return !selected(&g, states, topics) })
+				warnOfIncompleteLag(cmd, summaries)
+				return errors.Join(out.Print(cmd, summaries, summaryTable(summaries)), missing)
 			})
 		},
 	}
@@ -51,30 +53,30 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 // summarizeAll returns all groups. If a coordinator is unavailable, it waits for the failover, and otherwise returns the groups of the other
 // coordinators with an error.
-func summarizeAll(ctx context.Context, c *admin.Cluster) ([]admin.GroupSummary, error) {
-	groups, err := c.SummarizeGroups(ctx)
-	if err == nil || groups == nil && errors.Is(err, context.DeadlineExceeded) {
-		return groups, err
+func summarizeAll(ctx context.Context, c *admin.Cluster) ([]groups.Summary, error) {
+	summaries, err := groups.Summarize(ctx, c)
+	if err == nil || summaries == nil && errors.Is(err, context.DeadlineExceeded) {
+		return summaries, err
 	}
-	if listed, _ := c.ListGroups(ctx); listed != nil { // ListGroups is the call that waits.
-		groups, err = c.SummarizeGroups(ctx)
+	if listed, _ := groups.List(ctx, c); listed != nil { // ListGroups is the call that waits.
+		summaries, err = groups.Summarize(ctx, c)
 	}
-	if failed, partial := errors.AsType[admin.Failures](err); partial {
+	if failed, partial := errors.AsType[failure.Failures](err); partial {
 		for name := range failed {
 			failed[name] = fmt.Errorf("%w: run `kvorum cluster health` for details", failed[name])
 		}
 	}
-	return groups, err
+	return summaries, err
 }
 
 // selected reports whether a group passes the filters. A group whose topics are unknown passes the topic filter, because it may consume any topic.
-func selected(g *admin.GroupSummary, states, topics []string) bool {
+func selected(g *groups.Summary, states, topics []string) bool {
 	inState := slices.ContainsFunc(states, func(state string) bool { return strings.EqualFold(state, g.State) })
-	consumes := g.Error != "" || slices.ContainsFunc(g.Topics, func(t admin.GroupTopicLag) bool { return slices.Contains(topics, t.Topic) })
+	consumes := g.Error != "" || slices.ContainsFunc(g.Topics, func(t groups.TopicLag) bool { return slices.Contains(topics, t.Topic) })
 	return (len(states) == 0 || inState) && (len(topics) == 0 || consumes)
 }
 
-func summaryTable(groups []admin.GroupSummary) [][]string {
+func summaryTable(groups []groups.Summary) [][]string {
 	rows := [][]string{{"GROUP", "COORDINATOR", "STATE", "PROTOCOL TYPE", "TYPE", "MEMBERS", "LAG", "TOPICS"}}
 	for _, g := range groups {
 		members, lag := strconv.Itoa(g.Members), lagText(g.TotalLag, g.LagIncomplete)
@@ -99,7 +101,7 @@ func lagText(lag int64, incomplete bool) string {
 	return output.Decimal(lag)
 }
 
-func warnOfIncompleteLag(cmd *cobra.Command, groups []admin.GroupSummary) {
+func warnOfIncompleteLag(cmd *cobra.Command, groups []groups.Summary) {
 	var names, undescribed []string
 	var cause string
 	for _, g := range groups {

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -38,7 +40,7 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				plan, missing := c.PlanForget(ctx, args[0], wanted)
+				plan, missing := groups.PlanDeleteOffsets(ctx, c, args[0], wanted)
 				if missing != nil {
 					in := patterns.Input{Name: "--topic", Syntax: patterns.Glob, Among: patterns.Topics(ctx, c, false), Detail: patterns.SyntaxOnly}
 					in.Report(cmd, slices.Sorted(maps.Keys(wanted))...)
@@ -53,12 +55,12 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				deleted := "WOULD DELETE"
 				if !dryRun {
 					deleted = "DELETED"
-					failed = c.DeleteOffsets(ctx, args[0], plan)
-					rejected := admin.Failures{}
+					failed = groups.DeleteOffsets(ctx, c, args[0], plan)
+					rejected := failure.Failures{}
 					if failed != nil && !errors.As(failed, &rejected) {
 						return failed
 					}
-					plan = slices.DeleteFunc(plan, func(s admin.Seek) bool { return rejected[output.PartitionName(s.Topic, s.Partition)] != nil })
+					plan = slices.DeleteFunc(plan, func(s groups.Seek) bool { return rejected[output.PartitionName(s.Topic, s.Partition)] != nil })
 				}
 				return errors.Join(out.PrintTables(cmd, plan, deletionTable(plan, deleted)), missing, failed)
 			})
@@ -72,7 +74,7 @@ func offsetDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func deletionTable(plan []admin.Seek, heading string) [][]string {
+func deletionTable(plan []groups.Seek, heading string) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITION", heading}}
 	for _, s := range plan {
 		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), output.NumberOrDash(s.Old)})

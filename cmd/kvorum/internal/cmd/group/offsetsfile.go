@@ -6,25 +6,25 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/textfile"
 )
 
 // fileTarget reads the new offsets of a group from a file. It reports the lines of other groups, because a malformed line can look like one.
-func fileTarget(cmd *cobra.Command, path, group string) (admin.SeekTo, error) {
+func fileTarget(cmd *cobra.Command, path, group string) (groups.SeekTo, error) {
 	listed, others, err := readOffsets(path, group)
 	if err != nil {
-		return admin.SeekTo{}, err
+		return groups.SeekTo{}, err
 	}
 	if len(others) > 0 {
 		output.Fprintf(cmd.ErrOrStderr(), "warning: %s: skipped %s of the form GROUP,TOPIC,PARTITION,OFFSET for other groups (%s)\n",
 			path, output.Count(len(others), "line"), output.AbbreviateList(slices.Compact(slices.Sorted(slices.Values(others)))))
 	}
 	if len(listed) == 0 {
-		return admin.SeekTo{}, fmt.Errorf("%s has no offsets to commit: expected lines of TOPIC,PARTITION,OFFSET", path)
+		return groups.SeekTo{}, fmt.Errorf("%s has no offsets to commit: expected lines of TOPIC,PARTITION,OFFSET", path)
 	}
-	return admin.SeekTo{Listed: listed}, nil
+	return groups.SeekTo{Listed: listed}, nil
 }
 
 // ReadOffsets reads a CSV file of TOPIC,PARTITION,OFFSET, the format that kafka-consumer-groups.sh also reads and writes. For several groups, that

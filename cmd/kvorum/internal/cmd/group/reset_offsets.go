@@ -14,6 +14,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/advice"
+	"kvorum/admin/groups"
+	"kvorum/admin/offsets"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -85,7 +88,7 @@ func resetOffsetsCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // target converts the flags to a target. For --shift-by, the target only selects the partitions.
-func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
+func (f *resetFlags) target(cmd *cobra.Command) (groups.SeekTo, error) {
 	var position string
 	switch given := cmd.Flags().Changed; {
 	case given("from-file"):
@@ -104,20 +107,20 @@ func (f *resetFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
 	case given("by-duration"):
 		at, ok := TimeBefore(time.Now(), f.duration)
 		if !ok {
-			return admin.SeekTo{}, exit.UsageError(fmt.Sprintf("invalid --by-duration %q: use PnDTnHnMnS, such as PT1H30M", f.duration))
+			return groups.SeekTo{}, exit.UsageError(fmt.Sprintf("invalid --by-duration %q: use PnDTnHnMnS, such as PT1H30M", f.duration))
 		}
 		position = "@" + at.UTC().Format(time.RFC3339Nano)
 	default:
-		return admin.SeekTo{}, exit.UsageError("specify the new offsets, for example with --to-earliest")
+		return groups.SeekTo{}, exit.UsageError("specify the new offsets, for example with --to-earliest")
 	}
-	at, err := admin.ParseOffsetAt(position, time.Now())
+	at, err := offsets.ParsePosition(position, time.Now())
 	if err != nil {
-		return admin.SeekTo{}, exit.UsageError("--to-datetime: " + err.Error())
+		return groups.SeekTo{}, exit.UsageError("--to-datetime: " + err.Error())
 	}
-	return admin.SeekTo{At: &at}, nil
+	return groups.SeekTo{At: &at}, nil
 }
 
-func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) error {
+func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string][]int32, to groups.SeekTo) error {
 	plan, err := f.plan(ctx, c, wanted, to)
 	shifts := cmd.Flags().Changed("shift-by")
 	if err == nil && shifts {
@@ -136,21 +139,21 @@ func (f *resetFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 }
 
 // plan returns the new offsets of the wanted partitions or, if none are wanted, of the partitions with committed offsets.
-func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, to admin.SeekTo) ([]admin.Seek, error) {
-	plan, err := c.PlanSeek(ctx, f.group, slices.Sorted(maps.Keys(wanted)), to)
-	if advised, ok := errors.AsType[admin.Advising](err); ok && advised.Advice().Step == admin.NameTopics {
+func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[string][]int32, to groups.SeekTo) ([]groups.Seek, error) {
+	plan, err := groups.PlanReset(ctx, c, f.group, slices.Sorted(maps.Keys(wanted)), to)
+	if advised, ok := errors.AsType[advice.Advising](err); ok && advised.Advice().Step == advice.NameTopics {
 		return nil, errors.New(err.Error() + " (--topic)") // The general advice names the flag of `kvorum group seek`.
 	} else if err != nil {
 		return nil, err
 	}
 	for _, topic := range slices.Sorted(maps.Keys(wanted)) {
 		for _, p := range wanted[topic] {
-			if !slices.ContainsFunc(plan, func(s admin.Seek) bool { return s.Topic == topic && s.Partition == p }) {
+			if !slices.ContainsFunc(plan, func(s groups.Seek) bool { return s.Topic == topic && s.Partition == p }) {
 				return nil, fmt.Errorf("no new offset for %s: check that the partition exists with `kvorum partitions list %s`", output.PartitionName(topic, p), topic)
 			}
 		}
 	}
-	return slices.DeleteFunc(plan, func(s admin.Seek) bool {
+	return slices.DeleteFunc(plan, func(s groups.Seek) bool {
 		if len(wanted) == 0 {
 			return s.Old < 0 && to.Listed == nil
 		}
@@ -159,7 +162,7 @@ func (f *resetFlags) plan(ctx context.Context, c *admin.Cluster, wanted map[stri
 }
 
 // shiftPlan sets the new offsets to the shifted committed offsets.
-func (f *resetFlags) shiftPlan(plan []admin.Seek) error {
+func (f *resetFlags) shiftPlan(plan []groups.Seek) error {
 	for i := range plan {
 		s := &plan[i]
 		if s.Old < 0 {
@@ -173,15 +176,15 @@ func (f *resetFlags) shiftPlan(plan []admin.Seek) error {
 
 // clampPlan moves the new offsets that are outside the log to its start or end, as Apache Kafka does. A consumer would otherwise discard them and apply
 // auto.offset.reset.
-func (f *resetFlags) clampPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan []admin.Seek) error {
+func (f *resetFlags) clampPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan []groups.Seek) error {
 	var topics []string
 	for _, s := range plan {
 		topics = append(topics, s.Topic)
 	}
 	topics = slices.Compact(topics) // The plan is sorted by topic.
 	bounds := map[string][]int64{}  // the start and end offset of each partition
-	for _, at := range []admin.OffsetAt{admin.StartOfPartition, admin.EndOfPartition} {
-		found, err := c.PlanSeek(ctx, f.group, topics, admin.SeekTo{At: &at})
+	for _, at := range []offsets.Position{offsets.StartOfPartition, offsets.EndOfPartition} {
+		found, err := groups.PlanReset(ctx, c, f.group, topics, groups.SeekTo{At: &at})
 		if err != nil {
 			return err
 		}

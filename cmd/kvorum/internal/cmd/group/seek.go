@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/offsets"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -56,22 +58,22 @@ func seekCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func (f *seekFlags) target(cmd *cobra.Command) (admin.SeekTo, error) {
+func (f *seekFlags) target(cmd *cobra.Command) (groups.SeekTo, error) {
 	switch {
 	case f.toGroup != "":
-		return admin.SeekTo{Group: f.toGroup}, nil
+		return groups.SeekTo{Group: f.toGroup}, nil
 	case f.toFile != "":
 		return fileTarget(cmd, f.toFile, "")
 	}
-	at, err := admin.ParseOffsetAt(f.to, time.Now())
+	at, err := offsets.ParsePosition(f.to, time.Now())
 	if err != nil {
-		return admin.SeekTo{}, exit.UsageError("--to: " + err.Error())
+		return groups.SeekTo{}, exit.UsageError("--to: " + err.Error())
 	}
-	return admin.SeekTo{At: &at}, nil
+	return groups.SeekTo{At: &at}, nil
 }
 
-func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, group string, to admin.SeekTo) error {
-	plan, err := c.PlanSeek(ctx, group, f.topics, to)
+func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, group string, to groups.SeekTo) error {
+	plan, err := groups.PlanReset(ctx, c, group, f.topics, to)
 	if err != nil {
 		return err
 	}
@@ -79,7 +81,7 @@ func (f *seekFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 }
 
 // commitPlan asks for confirmation, commits the new offsets and prints them. A dry run only prints them.
-func commitPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, group string, plan []admin.Seek, dryRun bool) error {
+func commitPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, group string, plan []groups.Seek, dryRun bool) error {
 	rows := [][]string{{"TOPIC", "PARTITION", "OLD", "NEW"}}
 	for _, s := range plan {
 		rows = append(rows, []string{s.Topic, strconv.Itoa(int(s.Partition)), output.NumberOrDash(s.Old), output.NumberOrDash(s.New)})
@@ -88,7 +90,7 @@ func commitPlan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *
 		if err := cli.ConfirmPlan(ctx, cmd, c, rows, "Reset these offsets of group "+group); err != nil {
 			return err
 		}
-		if err := c.Seek(ctx, group, plan); err != nil {
+		if err := groups.ResetOffsets(ctx, c, group, plan); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -39,7 +40,7 @@ func watchCommand(flags *connect.BrokerFlags) *cobra.Command {
 						time.AfterFunc(limit, stop)
 					}
 				})
-				return c.WatchGroup(ctx, names[0], func(e admin.GroupEvent) error {
+				return groups.Watch(ctx, c, names[0], func(e groups.Event) error {
 					begin()
 					return printEvent(cmd, &out, &e)
 				})
@@ -51,7 +52,7 @@ func watchCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func printEvent(cmd *cobra.Command, out *output.Printer, e *admin.GroupEvent) error {
+func printEvent(cmd *cobra.Command, out *output.Printer, e *groups.Event) error {
 	w := cmd.OutOrStdout()
 	switch out.Format {
 	case output.JSON:
@@ -67,11 +68,11 @@ func printEvent(cmd *cobra.Command, out *output.Printer, e *admin.GroupEvent) er
 }
 
 // eventText formats an event as one human-readable line.
-func eventText(e *admin.GroupEvent) string {
+func eventText(e *groups.Event) string {
 	who := cmp.Or(e.InstanceID, e.ClientID, e.Member) + " at " + strings.TrimPrefix(e.Host, "/")
 	text := ""
 	switch e.Kind {
-	case admin.GroupIs:
+	case groups.GroupIs:
 		text = e.State
 		if e.Epoch > 0 {
 			text += fmt.Sprintf(", epoch %d", e.Epoch)
@@ -84,13 +85,13 @@ func eventText(e *admin.GroupEvent) string {
 			text += " (the lag of some partitions is unknown)"
 		}
 		return text
-	case admin.GroupRebalanced:
+	case groups.GroupRebalanced:
 		return fmt.Sprintf("rebalance reason for epoch %d: %s", e.Epoch, e.Reason)
-	case admin.GroupJoined:
+	case groups.GroupJoined:
 		return "+ " + who + " (" + e.Member + ")"
-	case admin.GroupLeft:
+	case groups.GroupLeft:
 		text = "- " + who + " (" + e.Member + ")"
-	case admin.GroupMoved:
+	case groups.GroupMoved:
 		text = "  " + who
 		if e.Epoch > 0 {
 			text += fmt.Sprintf(", epoch %d", e.Epoch)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
 	"kvorum/admin/guardrails"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -146,7 +147,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete "+cli.Named("guardrail", names)); err != nil {
 					return err
 				}
-				failed := admin.Failures{}
+				failed := failure.Failures{}
 				for _, name := range names {
 					if err := guardrails.Delete(ctx, c, name, dryRun); err != nil {
 						failed[name] = err

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 )
 
 // cordonConfig keeps new replicas off a broker (KIP-1066). A drain sets it to the paths of the log directories. Operators use "*" for the same effect, so
@@ -14,7 +15,7 @@ const cordonConfig = "cordoned.log.dirs"
 
 // cordonState returns a broker's value of cordonConfig, and the value that a drain sets.
 func cordonState(ctx context.Context, c *admin.Cluster, broker int32) (current, draining string, err error) {
-	configs, err := c.BrokerConfigs(ctx, broker)
+	configs, err := cluster.BrokerConfigs(ctx, c, broker)
 	if err != nil {
 		return "", "", err
 	}
@@ -23,7 +24,7 @@ func cordonState(ctx context.Context, c *admin.Cluster, broker int32) (current, 
 			current = config.Value
 		}
 	}
-	dirs, err := c.LogDirs(ctx, []int32{broker})
+	dirs, err := cluster.LogDirs(ctx, c, []int32{broker})
 	if err != nil {
 		return "", "", err
 	}
@@ -43,7 +44,7 @@ func cordon(ctx context.Context, c *admin.Cluster, broker int32) (bool, error) {
 	if err != nil || current == "*" || current == draining {
 		return false, err
 	}
-	return true, c.AlterBrokerConfigs(ctx, broker, map[string]string{cordonConfig: draining}, nil, false)
+	return true, cluster.AlterBrokerConfigs(ctx, c, broker, map[string]string{cordonConfig: draining}, nil, false)
 }
 
 // uncordon removes the cordon of a drain, and reports whether the broker had one.
@@ -52,5 +53,5 @@ func uncordon(ctx context.Context, c *admin.Cluster, broker int32, dryRun bool) 
 	if err != nil || current != draining {
 		return false, err
 	}
-	return true, c.AlterBrokerConfigs(ctx, broker, nil, []string{cordonConfig}, dryRun)
+	return true, cluster.AlterBrokerConfigs(ctx, c, broker, nil, []string{cordonConfig}, dryRun)
 }

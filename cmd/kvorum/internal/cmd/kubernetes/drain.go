@@ -13,6 +13,8 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -209,7 +211,7 @@ func (d *drain) holdBalancer(ctx context.Context, cmd *cobra.Command) (release f
 
 // step advances the drain. It returns nil if the drain is complete, and otherwise what the drain is waiting for.
 func (d *drain) step(ctx context.Context) error {
-	moving, err := d.cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, d.cluster)
 	if err != nil {
 		return err
 	}
@@ -235,7 +237,7 @@ func (d *drain) step(ctx context.Context) error {
 		}
 	}
 	if len(moves) > 0 {
-		if _, err := d.cluster.Move(ctx, moves, 0, d.throttle); err != nil {
+		if _, err := reassign.Start(ctx, d.cluster, moves, 0, d.throttle); err != nil {
 			return err
 		}
 		return fmt.Errorf("started to reassign %s", output.PartitionCount(len(moves)))
@@ -243,12 +245,12 @@ func (d *drain) step(ctx context.Context) error {
 	if !settled || len(occupied(state)) > 0 {
 		return fmt.Errorf("checking that broker %s stays empty", output.IDs(d.brokers))
 	}
-	return d.cluster.Unthrottle(ctx, nil)
+	return reassign.Unthrottle(ctx, d.cluster, nil)
 }
 
 // inspect counts the replicas of the brokers, and notes which of them are running.
 func (d *drain) inspect(ctx context.Context) ([]drained, error) {
-	info, err := d.cluster.Info(ctx)
+	info, err := cluster.Describe(ctx, d.cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -277,17 +279,17 @@ func occupied(state []drained) (ids []int32) {
 }
 
 // plan returns the reassignments that empty the brokers.
-func (d *drain) plan(ctx context.Context, state []drained) ([]admin.Move, error) {
+func (d *drain) plan(ctx context.Context, state []drained) ([]reassign.Move, error) {
 	ids := occupied(state)
 	if len(ids) == 0 {
 		return nil, nil
 	}
 	ids = slices.Compact(slices.Sorted(slices.Values(append(ids, d.running...)))) // An empty broker that leaves must not receive replicas.
-	plan, err := d.cluster.PlanBalance(ctx, admin.Balance{Without: ids})
-	if errors.As(err, new(*admin.TooFewBrokersError)) {
+	plan, err := reassign.PlanBalance(ctx, d.cluster, reassign.Balance{Without: ids})
+	if errors.As(err, new(*reassign.TooFewBrokersError)) {
 		return nil, permanentError{err}
 	} else if err != nil {
 		return nil, err
 	}
-	return d.cluster.PlanMoves(ctx, plan.Wanted)
+	return reassign.PlanMoves(ctx, d.cluster, plan.Wanted)
 }

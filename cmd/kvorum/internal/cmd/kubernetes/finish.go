@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -82,13 +83,13 @@ func (f *finishFlags) run(cmd *cobra.Command) error {
 // step makes the changes that are possible now, and returns what the others are waiting for. It unregisters first, because restarted brokers are not
 // ready while a registered broker is down.
 func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, p *finishProgress) error {
-	brokers, err := c.Brokers(ctx)
+	brokers, err := cluster.Brokers(ctx, c)
 	if err != nil {
 		return err
 	}
 	for _, b := range brokers {
 		if f.removed(&b) {
-			if err := c.Unregister(ctx, b.ID, f.dryRun); err != nil {
+			if err := cluster.Unregister(ctx, c, b.ID, f.dryRun); err != nil {
 				return err
 			}
 			p.note(brokerAction{b.ID, "unregister"})
@@ -99,7 +100,7 @@ func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, p *finishProgr
 		if slices.Contains(p.uncordoned, id) {
 			continue
 		}
-		if !slices.ContainsFunc(brokers, func(b admin.BrokerInfo) bool { return b.ID == id && b.State == admin.BrokerUp }) {
+		if !slices.ContainsFunc(brokers, func(b cluster.BrokerInfo) bool { return b.ID == id && b.State == cluster.BrokerUp }) {
 			down = append(down, id)
 			continue
 		}
@@ -118,6 +119,6 @@ func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, p *finishProgr
 }
 
 // removed reports whether a broker ran in a pod that the StatefulSet no longer has. The host name excludes brokers that joined from elsewhere.
-func (f *finishFlags) removed(b *admin.BrokerInfo) bool {
+func (f *finishFlags) removed(b *cluster.BrokerInfo) bool {
 	return b.ID >= f.first+f.replicas && strings.HasPrefix(b.Host, fmt.Sprintf("%s-%d.", f.statefulSet, b.ID))
 }

@@ -41,7 +41,7 @@ func (f *historyFlags) read(cmd *cobra.Command, do func(m *metadata.Log, w io.Wr
 	if err != nil {
 		return err
 	}
-	return w.Controllers.History(cmd.Context(), func(m *metadata.Log) error {
+	return metadata.History(cmd.Context(), w.Controllers, func(m *metadata.Log) error {
 		out := bufio.NewWriterSize(cmd.OutOrStdout(), 64<<10)
 		return errors.Join(do(m, out), out.Flush())
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -41,7 +42,7 @@ func statusCommand() *cobra.Command {
 			if watch {
 				return watchMigration(cmd, w.Controllers, &out)
 			}
-			p, _, err := w.Controllers.MigrationProgress(cmd.Context())
+			p, _, err := migrate.Progress(cmd.Context(), w.Controllers)
 			if err != nil {
 				return advice.Unhealthy(err)
 			}
@@ -78,7 +79,7 @@ func watchMigration(cmd *cobra.Command, controllers admin.Access, out *output.Pr
 	defer stop()
 	last := ""
 	for {
-		p, _, err := controllers.MigrationProgress(ctx)
+		p, _, err := migrate.Progress(ctx, controllers)
 		now := ""
 		if err != nil {
 			now = advice.Message(err)
@@ -161,7 +162,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 			if err != nil {
 				return err
 			}
-			p, _, err := w.Controllers.MigrationProgress(cmd.Context())
+			p, _, err := migrate.Progress(cmd.Context(), w.Controllers)
 			if err != nil {
 				return advice.Unhealthy(err)
 			}
@@ -186,13 +187,13 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 				return nil
 			}
 			start := time.Now()
-			if err := w.Controllers.AlterMigration(cmd.Context(), action); err != nil {
+			if err := migrate.Alter(cmd.Context(), w.Controllers, action); err != nil {
 				return err
 			}
 			output.Fprintf(cmd.OutOrStdout(), "Done in %v.\n", time.Since(start).Round(time.Millisecond))
 			result.Details = nil // The status from before the action is outdated.
 			output.Record(cmd, result)
-			if p, _, err := w.Controllers.MigrationProgress(cmd.Context()); err == nil {
+			if p, _, err := migrate.Progress(cmd.Context(), w.Controllers); err == nil {
 				output.RecordDetails(cmd, p)
 				output.Fprintf(cmd.OutOrStdout(), "Next step: %s.\n", p.Next())
 			}

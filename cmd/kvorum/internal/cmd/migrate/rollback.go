@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -89,7 +90,7 @@ func awaitDualWrite(ctx context.Context, controllers admin.Access, p *migrating.
 			}
 			return nil, exit.UnhealthyError("cannot check what a rollback would lose, because " + cause)
 		}
-		if latest, _, err := controllers.MigrationProgress(ctx); err == nil { // Requests fail during an election.
+		if latest, _, err := migrate.Progress(ctx, controllers); err == nil { // Requests fail during an election.
 			p = latest
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/protocol/balancer"
 )
@@ -16,8 +17,8 @@ import (
 const changeBalancerRate = "change its rate with `kvorum cluster config set kvorum.balancer.throttle.bytes.per.second=N`"
 
 // movesWithOwners returns the reassignments of the given topics and, if there are any, the status that identifies the balancer's among them.
-func movesWithOwners(ctx context.Context, c *admin.Cluster, topics []string) ([]admin.Moving, *balancer.Status, error) {
-	moving, err := c.MovesOf(ctx, topics)
+func movesWithOwners(ctx context.Context, c *admin.Cluster, topics []string) ([]reassign.Moving, *balancer.Status, error) {
+	moving, err := reassign.MovesOf(ctx, c, topics)
 	if err != nil || len(moving) == 0 {
 		return moving, nil, err
 	}
@@ -25,7 +26,7 @@ func movesWithOwners(ctx context.Context, c *admin.Cluster, topics []string) ([]
 }
 
 // countOfBalancer returns how many of the reassignments the balancer has started.
-func countOfBalancer(moving []admin.Moving, status *balancer.Status) (n int) {
+func countOfBalancer(moving []reassign.Moving, status *balancer.Status) (n int) {
 	for _, m := range moving {
 		if balancing.GoalOf(status, m.Topic, m.Partition) != "" {
 			n++
@@ -43,7 +44,7 @@ func warnOfAutoMode(cmd *cobra.Command, status *balancer.Status) {
 }
 
 // warnOfRestart warns that canceling the balancer's moves does not stop the balancer.
-func warnOfRestart(cmd *cobra.Command, moving []admin.Moving, status *balancer.Status) {
+func warnOfRestart(cmd *cobra.Command, moving []reassign.Moving, status *balancer.Status) {
 	if n := countOfBalancer(moving, status); n > 0 && status.State != balancer.StatePaused {
 		output.Fprintf(cmd.ErrOrStderr(), "warning: the balancer started the reassignment of %s and may start it again: "+
 			"`kvorum cluster balancer pause` prevents that\n", output.PartitionCount(n))

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -39,13 +41,13 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return exit.UsageError("--unclean can lose records, so it requires --topics")
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				plan, err := c.PlanElect(ctx, topics, unclean)
+				plan, err := reassign.PlanElect(ctx, c, topics, unclean)
 				if err != nil {
 					return err
 				}
-				described := []admin.UncleanElection{}
+				described := []reassign.UncleanElection{}
 				if unclean && len(plan) > 0 {
-					if described, err = c.DescribeUnclean(ctx, plan); err != nil {
+					if described, err = reassign.DescribeUnclean(ctx, c, plan); err != nil {
 						return err
 					}
 					rows, _ := uncleanTable(described)
@@ -53,10 +55,10 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 						return err
 					}
 				}
-				failed := admin.Failures{}
-				hasFailed := func(e admin.Election) bool { return failed[output.PartitionName(e.Topic, e.Partition)] != nil }
+				failed := failure.Failures{}
+				hasFailed := func(e reassign.Election) bool { return failed[output.PartitionName(e.Topic, e.Partition)] != nil }
 				if !dryRun && len(plan) > 0 {
-					if err = c.Elect(ctx, plan, unclean); err != nil && !errors.As(err, &failed) {
+					if err = reassign.Elect(ctx, c, plan, unclean); err != nil && !errors.As(err, &failed) {
 						return err
 					}
 					if plan = slices.DeleteFunc(plan, hasFailed); len(plan) == 0 {
@@ -64,7 +66,7 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 					}
 				}
 				if unclean {
-					described = slices.DeleteFunc(described, func(e admin.UncleanElection) bool { return hasFailed(e.Election) })
+					described = slices.DeleteFunc(described, func(e reassign.UncleanElection) bool { return hasFailed(e.Election) })
 					return errors.Join(showUncleanElections(cmd, &out, described, dryRun), err)
 				}
 				return errors.Join(showElections(cmd, &out, plan, dryRun), err)
@@ -80,11 +82,11 @@ func electCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func electionRow(e admin.Election) []string {
+func electionRow(e reassign.Election) []string {
 	return []string{output.PartitionName(e.Topic, e.Partition), output.NumberOrDash(int64(e.Leader)), strconv.Itoa(int(e.Preferred))}
 }
 
-func showElections(cmd *cobra.Command, out *output.Printer, plan []admin.Election, dryRun bool) error {
+func showElections(cmd *cobra.Command, out *output.Printer, plan []reassign.Election, dryRun bool) error {
 	rows := [][]string{{"PARTITION", "OLD LEADER", "NEW LEADER"}}
 	for _, e := range plan {
 		rows = append(rows, electionRow(e))
@@ -97,7 +99,7 @@ func showElections(cmd *cobra.Command, out *output.Printer, plan []admin.Electio
 }
 
 // uncleanTable returns the table of a plan, and the number of partitions without a candidate.
-func uncleanTable(plan []admin.UncleanElection) (rows [][]string, impossible int) {
+func uncleanTable(plan []reassign.UncleanElection) (rows [][]string, impossible int) {
 	rows = [][]string{{"PARTITION", "LEADER", "PREFERRED", "CANDIDATES", "GIVEN UP"}}
 	for _, e := range plan {
 		givenUp := e.Unreachable
@@ -109,7 +111,7 @@ func uncleanTable(plan []admin.UncleanElection) (rows [][]string, impossible int
 	return rows, impossible
 }
 
-func showUncleanElections(cmd *cobra.Command, out *output.Printer, plan []admin.UncleanElection, dryRun bool) error {
+func showUncleanElections(cmd *cobra.Command, out *output.Printer, plan []reassign.UncleanElection, dryRun bool) error {
 	rows, impossible := uncleanTable(plan)
 	if err := out.PrintOr(cmd, "no leader would change", plan, rows); err != nil || len(plan) == 0 || !out.IsTable() {
 		return err

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -28,7 +30,7 @@ type listFlags struct {
 // listedPartition is a row of `kvorum partitions list`.
 type listedPartition struct {
 	Topic string `json:"topic"`
-	admin.Partition
+	topics.Partition
 	State string `json:"state"`
 }
 
@@ -52,12 +54,12 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum partitions list orders\n  kvorum partitions list --under-replicated\n  kvorum partitions list --broker 3 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.topics = slices.Concat(args, f.topics)
-			names, err := admin.ParseTopicNames(f.topics, false)
+			names, err := topics.ParseNames(f.topics, false)
 			if err != nil {
 				return exit.UsageError(err.Error())
 			}
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-				return f.run(ctx, cmd, c, t, names)
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				return f.run(ctx, cmd, c, names)
 			})
 		},
 	}
@@ -70,9 +72,9 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func (f *listFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, names admin.TopicNames) error {
+func (f *listFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names topics.Names) error {
 	internal := f.internal || f.underReplicated || f.offline || len(f.brokers) > 0
-	topics, err := t.List(ctx, internal || len(names) > 0)
+	topics, err := topics.List(ctx, c, internal || len(names) > 0)
 	if err != nil {
 		return err
 	}
@@ -97,7 +99,7 @@ func (f *listFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluste
 }
 
 // filter returns the partitions that pass the broker and state filters.
-func (f *listFlags) filter(topics []admin.Topic) []listedPartition {
+func (f *listFlags) filter(topics []topics.Topic) []listedPartition {
 	listed := []listedPartition{}
 	for _, topic := range topics {
 		for _, p := range topic.Partitions {
@@ -112,7 +114,7 @@ func (f *listFlags) filter(topics []admin.Topic) []listedPartition {
 	return listed
 }
 
-func stateOf(p *admin.Partition) string {
+func stateOf(p *topics.Partition) string {
 	switch {
 	case p.Leader < 0:
 		return stateOffline
@@ -127,12 +129,12 @@ func (f *listFlags) checkBrokers(ctx context.Context, c *admin.Cluster) error {
 	if len(f.brokers) == 0 {
 		return nil
 	}
-	brokers, err := c.Brokers(ctx)
+	brokers, err := cluster.Brokers(ctx, c)
 	if err != nil {
 		return err
 	}
 	for _, id := range f.brokers {
-		if !slices.ContainsFunc(brokers, func(b admin.BrokerInfo) bool { return b.ID == id }) {
+		if !slices.ContainsFunc(brokers, func(b cluster.BrokerInfo) bool { return b.ID == id }) {
 			return fmt.Errorf("broker %d not found: list the brokers with `kvorum cluster brokers`", id)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -43,7 +44,7 @@ func (f *moveFlags) add(cmd *cobra.Command) {
 func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, wanted map[string]map[int32][]int32) error {
 	probe := balancing.Probe(ctx, c)
 	defer probe()
-	moves, err := c.PlanMoves(ctx, wanted)
+	moves, err := reassign.PlanMoves(ctx, c, wanted)
 	if err != nil {
 		return err
 	}
@@ -58,7 +59,7 @@ func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 	if warnOfAutoMode(cmd, probe()); f.dryRun {
 		return nil
 	}
-	later, err := c.Move(ctx, moves, f.maxConcurrent, int64(f.throttle))
+	later, err := reassign.Start(ctx, c, moves, f.maxConcurrent, int64(f.throttle))
 	if err != nil {
 		if ctx.Err() != nil {
 			err = errors.New("interrupted while starting the reassignments: `kvorum partitions status` shows those that started, and `cancel` reverts them")
@@ -77,7 +78,7 @@ func (f *moveFlags) move(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 }
 
 // show prints the plan, and points out reduced replication factors and replaced reassignments.
-func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
+func (f *moveFlags) show(cmd *cobra.Command, moves []reassign.Move) error {
 	rows := [][]string{{"PARTITION", "FROM", "TO", "SIZE PER NEW REPLICA"}}
 	var fewer, replaced []string
 	for _, m := range moves {
@@ -108,7 +109,7 @@ func (f *moveFlags) show(cmd *cobra.Command, moves []admin.Move) error {
 
 // WritePlans writes the plan and the rollback plan. It never overwrites a file, because a rollback plan generated after the reassignment would no
 // longer lead back to the original assignment.
-func WritePlans(path string, moves []admin.Move) error {
+func WritePlans(path string, moves []reassign.Move) error {
 	for _, name := range []string{path + ".back", path} {
 		if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("no plan written and no reassignment started: %s already exists: choose another file with --write-plan", name)
@@ -116,7 +117,7 @@ func WritePlans(path string, moves []admin.Move) error {
 	}
 	for _, name := range []string{path + ".back", path} { // rollback plan first, so that no plan exists without one
 		back := name != path
-		text, err := json.MarshalIndent(admin.ReassignmentOf(moves, back), "", "  ")
+		text, err := json.MarshalIndent(reassign.ReassignmentOf(moves, back), "", "  ")
 		if err != nil {
 			return err
 		}
@@ -128,7 +129,7 @@ func WritePlans(path string, moves []admin.Move) error {
 }
 
 // TopicsOf returns the distinct topics of the reassignments, sorted by name.
-func TopicsOf(moves []admin.Move) []string {
+func TopicsOf(moves []reassign.Move) []string {
 	var topics []string
 	for _, m := range moves {
 		topics = append(topics, m.Topic)

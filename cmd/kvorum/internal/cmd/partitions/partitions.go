@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -60,7 +61,7 @@ func moveCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var f moveFlags
-	var o admin.Balance
+	var o reassign.Balance
 	var by string
 	cmd := &cobra.Command{
 		Use: "balance", Short: "Balance replicas and leaders, drain a broker, or change the replication factor", Args: cobra.NoArgs,
@@ -99,8 +100,8 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // balance creates a plan, prints each broker's load before and after, and executes the plan.
-func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, o admin.Balance) error {
-	plan, err := c.PlanBalance(ctx, o)
+func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, o reassign.Balance) error {
+	plan, err := reassign.PlanBalance(ctx, c, o)
 	if err != nil {
 		return balanceHint(err)
 	}
@@ -117,8 +118,8 @@ func (f *moveFlags) balance(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 
 // balanceHint adds the flags that would resolve an error to its message.
 func balanceHint(err error) error {
-	var missing *admin.MissingBrokersError
-	var few *admin.TooFewBrokersError
+	var missing *reassign.MissingBrokersError
+	var few *reassign.TooFewBrokersError
 	switch {
 	case errors.As(err, &missing):
 		return fmt.Errorf("%w (--without %s)", err, output.IDs(missing.Brokers))
@@ -136,7 +137,7 @@ const (
 )
 
 // showLoads prints each broker's load before and after balancing, followed by a blank line.
-func showLoads(cmd *cobra.Command, plan *admin.BalancePlan) error {
+func showLoads(cmd *cobra.Command, plan *reassign.BalancePlan) error {
 	rows := [][]string{{"BROKER", "REPLICAS", "PREFERRED LEADERS", "SIZE"}}
 	change := func(before, after string) string {
 		if before == after {
@@ -166,7 +167,7 @@ func wantedReplicas(args []string, file string) (map[string]map[int32][]int32, e
 		if err != nil {
 			return nil, err
 		}
-		plan, err := admin.ParsePlan([]byte(text))
+		plan, err := reassign.ParsePlan([]byte(text))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}

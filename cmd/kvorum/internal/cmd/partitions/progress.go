@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -17,7 +17,7 @@ type reassignProgress struct {
 	rateWindow rateWindow
 }
 
-func newReassignProgress(moves []admin.Move) *reassignProgress {
+func newReassignProgress(moves []reassign.Move) *reassignProgress {
 	c := &reassignProgress{at: map[string]int{}}
 	for i, m := range moves {
 		c.at[output.PartitionName(m.Topic, m.Partition)] = i
@@ -27,15 +27,15 @@ func newReassignProgress(moves []admin.Move) *reassignProgress {
 }
 
 // own filters out the reassignments that this command did not start.
-func (c *reassignProgress) own(moving []admin.Moving) []admin.Moving {
-	return slices.DeleteFunc(moving, func(m admin.Moving) bool {
+func (c *reassignProgress) own(moving []reassign.Moving) []reassign.Moving {
+	return slices.DeleteFunc(moving, func(m reassign.Moving) bool {
 		_, ok := c.at[output.PartitionName(m.Topic, m.Partition)]
 		return !ok
 	})
 }
 
 // line returns the progress line. left lists the reassignments in progress, and later lists those that have not started.
-func (c *reassignProgress) line(left []admin.Moving, later []admin.Move, now time.Time) string {
+func (c *reassignProgress) line(left []reassign.Moving, later []reassign.Move, now time.Time) string {
 	missing := int64(0)
 	for _, m := range later {
 		missing += c.bytes[c.at[output.PartitionName(m.Topic, m.Partition)]]
@@ -65,7 +65,7 @@ func (c *reassignProgress) line(left []admin.Moving, later []admin.Move, now tim
 }
 
 // copiedText returns the amount of data that the reassignments copied and the throughput, or "" if the size is unknown.
-func copiedText(moves []admin.Move, took time.Duration) string {
+func copiedText(moves []reassign.Move, took time.Duration) string {
 	all := int64(0)
 	for _, m := range moves {
 		n := int64(len(m.New()))

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/connection"
+	"kvorum/admin/setaside"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -25,19 +27,19 @@ func setAsideCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Copies of records that are known to have been committed remain until you delete them, and\n" +
 			"`kvorum cluster health` reports them. Other copies expire. See docs/operate/set-aside-records.md.",
 	}
-	export := exportCommand(flags, (*admin.Cluster).ListSetAside, "set-aside", "a set-aside copy")
+	export := exportCommand(flags, setaside.List, "set-aside", "a set-aside copy")
 	export.Short = "Print set-aside records"
 	cmd.AddCommand(setAsideListCommand(flags), export, setAsideDeleteCommand(flags))
 	return cmd
 }
 
 // lister lists either the set-aside records or the stray logs of a cluster.
-type lister func(*admin.Cluster, context.Context) (admin.SetAsideList, error)
+type lister func(context.Context, connection.Cluster) (setaside.Listing, error)
 
 // withListing connects to the cluster and passes the result of a lister to run.
-func withListing(cmd *cobra.Command, f *connect.BrokerFlags, of lister, run func(context.Context, *admin.Cluster, admin.SetAsideList) error) error {
+func withListing(cmd *cobra.Command, f *connect.BrokerFlags, of lister, run func(context.Context, *admin.Cluster, setaside.Listing) error) error {
 	return f.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-		list, err := of(c, ctx)
+		list, err := of(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -45,7 +47,7 @@ func withListing(cmd *cobra.Command, f *connect.BrokerFlags, of lister, run func
 	})
 }
 
-func setAsideRows(copies []admin.SetAside) [][]string {
+func setAsideRows(copies []setaside.Entry) [][]string {
 	rows := [][]string{{"ID", "BROKER", "PARTITION", "OFFSETS", "COMMITTED", "SIZE", "SET ASIDE AT"}}
 	for _, a := range copies {
 		committed := "unknown"
@@ -72,8 +74,8 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Exits with status 1 if a broker does not respond, because the list may be incomplete.",
 		Example: "  kvorum partitions set-aside list\n  kvorum partitions set-aside list orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return withListing(cmd, flags, (*admin.Cluster).ListSetAside, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
-				copies := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
+			return withListing(cmd, flags, setaside.List, func(_ context.Context, _ *admin.Cluster, list setaside.Listing) error {
+				copies := slices.DeleteFunc(list.Copies, func(a setaside.Entry) bool { return len(topics) > 0 && !slices.Contains(topics, a.Topic) })
 				return errors.Join(out.PrintOr(cmd, noneFound("set-aside records", list), copies, setAsideRows(copies)), list.Incomplete)
 			})
 		},
@@ -83,7 +85,7 @@ func setAsideListCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // noneFound returns the text for an empty list.
-func noneFound(what string, list admin.SetAsideList) string {
+func noneFound(what string, list setaside.Listing) string {
 	if list.Incomplete != nil {
 		return "The brokers that responded have no " + what + "."
 	}
@@ -106,17 +108,17 @@ func exportCommand(flags *connect.BrokerFlags, of lister, group, what string) *c
 			if err != nil {
 				return err
 			}
-			return withListing(cmd, flags, of, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, of, func(ctx context.Context, c *admin.Cluster, list setaside.Listing) error {
 				copies, err := list.WithID(args[0])
 				if err != nil {
 					return err
 				}
 				if segment {
-					return c.CopySetAside(ctx, copies[0], cmd.OutOrStdout())
+					return setaside.Copy(ctx, c, copies[0], cmd.OutOrStdout())
 				}
 				w := bufio.NewWriter(cmd.OutOrStdout())
 				var line []byte
-				err = c.ExportSetAside(ctx, copies[0], func(p *kgo.FetchPartition, r *kgo.Record) (err error) {
+				err = setaside.Export(ctx, c, copies[0], func(p *kgo.FetchPartition, r *kgo.Record) (err error) {
 					if line, err = format(line[:0], p, r); err == nil {
 						_, err = w.Write(line)
 					}
@@ -137,7 +139,7 @@ func exportCommand(flags *connect.BrokerFlags, of lister, group, what string) *c
 type setAsideDeleteFlags struct {
 	dryRun, yes bool
 	out         output.Printer
-	rows        func([]admin.SetAside) [][]string
+	rows        func([]setaside.Entry) [][]string
 }
 
 func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -149,7 +151,7 @@ func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"topic.",
 		Example: "  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --dry-run\n  kvorum partitions set-aside delete 5f0c2a9e71b3d846 --yes",
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return withListing(cmd, flags, (*admin.Cluster).ListSetAside, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, setaside.List, func(ctx context.Context, c *admin.Cluster, list setaside.Listing) error {
 				return f.run(ctx, cmd, c, list, ids)
 			})
 		},
@@ -160,8 +162,8 @@ func setAsideDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, list admin.SetAsideList, ids []string) error {
-	var copies []admin.SetAside
+func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, list setaside.Listing, ids []string) error {
+	var copies []setaside.Entry
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		found, err := list.WithID(id)
 		if err != nil {
@@ -179,8 +181,8 @@ func (f *setAsideDeleteFlags) run(ctx context.Context, cmd *cobra.Command, c *ad
 		}
 	}
 	failures := list.Incomplete
-	copies = slices.DeleteFunc(copies, func(a admin.SetAside) bool {
-		err := c.DeleteSetAside(ctx, a)
+	copies = slices.DeleteFunc(copies, func(a setaside.Entry) bool {
+		err := setaside.Delete(ctx, c, a)
 		failures = errors.Join(failures, err)
 		return err != nil
 	})

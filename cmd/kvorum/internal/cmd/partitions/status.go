@@ -12,6 +12,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -46,7 +47,7 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 					output.Fprintf(cmd.OutOrStdout(), "\nthe balancer is moving %s: `kvorum cluster balancer status` shows why, and the time left\n",
 						output.PartitionCount(n))
 				}
-				throttled, err := c.Throttled(ctx)
+				throttled, err := reassign.Throttled(ctx, c)
 				if err == nil && len(throttled) > 0 {
 					output.Fprintf(cmd.OutOrStdout(), "\nreplicas of %s are throttled: change the rate with `kvorum partitions throttle`, or remove it with off\n",
 						output.AbbreviateList(throttled))
@@ -61,9 +62,9 @@ func statusCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // showMoving prints reassignments. The table has a column for the balancer's goal only if the balancer owns one of them. status may be nil.
-func showMoving(cmd *cobra.Command, out *output.Printer, moving []admin.Moving, status *balancer.Status) error {
+func showMoving(cmd *cobra.Command, out *output.Printer, moving []reassign.Moving, status *balancer.Status) error {
 	type owned struct {
-		admin.Moving
+		reassign.Moving
 		BalancerGoal string `json:"balancer_goal,omitempty"`
 	}
 	shown := make([]owned, len(moving))
@@ -94,7 +95,7 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum partitions wait\n  kvorum partitions wait --topics orders && echo done",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				moving, err := c.MovesOf(ctx, topics)
+				moving, err := reassign.MovesOf(ctx, c, topics)
 				if err != nil {
 					return err
 				}
@@ -105,7 +106,7 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 				case dryRun:
 					return previewWait(ctx, cmd, c, moving, topics)
 				case len(moving) == 0:
-					return c.Unthrottle(ctx, topics)
+					return reassign.Unthrottle(ctx, c, topics)
 				}
 				w := Waiter{Cluster: c, Moves: MovesOf(moving), Topics: topics}
 				if err := w.Wait(ctx, cmd, true); err != nil {
@@ -123,8 +124,8 @@ func waitCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // previewWait prints the reassignments that the command would wait for, and the topics whose throttle it would then remove.
-func previewWait(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, moving []admin.Moving, topics []string) error {
-	throttled, err := c.Throttled(ctx)
+func previewWait(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, moving []reassign.Moving, topics []string) error {
+	throttled, err := reassign.Throttled(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -139,7 +140,7 @@ func previewWait(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, movi
 }
 
 // recordMoves adds a copy of result to the JSON output for each reassigned partition.
-func recordMoves(cmd *cobra.Command, moving []admin.Moving, result output.Result) {
+func recordMoves(cmd *cobra.Command, moving []reassign.Moving, result output.Result) {
 	for _, m := range moving {
 		result.Name = output.PartitionName(m.Topic, m.Partition)
 		output.Record(cmd, result)
@@ -147,8 +148,8 @@ func recordMoves(cmd *cobra.Command, moving []admin.Moving, result output.Result
 }
 
 // MovesOf returns reassignments in progress as moves.
-func MovesOf(moving []admin.Moving) []admin.Move {
-	var moves []admin.Move
+func MovesOf(moving []reassign.Moving) []reassign.Move {
+	var moves []reassign.Move
 	for _, m := range moving {
 		moves = append(moves, m.Move())
 	}
@@ -190,13 +191,13 @@ func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryR
 	defer probe()
 	result, text := output.Result{Name: "all brokers", Action: "remove throttles", DryRun: dryRun}, "all replication throttles removed"
 	if dryRun {
-		throttled, err := c.Throttled(ctx)
+		throttled, err := reassign.Throttled(ctx, c)
 		if err != nil {
 			return err
 		}
 		result.Details = map[string][]string{"topics": append([]string{}, throttled...)}
 		text = "would remove all replication throttles; throttled topics: " + cmp.Or(output.AbbreviateList(throttled), "none")
-	} else if err := c.UnthrottleAll(ctx); err != nil {
+	} else if err := reassign.UnthrottleAll(ctx, c); err != nil {
 		return err
 	}
 	output.Record(cmd, result)
@@ -208,7 +209,7 @@ func throttleOff(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryR
 }
 
 func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, rate cli.ByteRate, dryRun bool) error {
-	moving, err := c.Moves(ctx)
+	moving, err := reassign.Moves(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -219,7 +220,7 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 			return errors.New("no throttle changed: " + skipped)
 		}
 		output.Fprintf(cmd.ErrOrStderr(), "warning: %s\n", skipped)
-		moving = slices.DeleteFunc(moving, func(m admin.Moving) bool { return balancing.GoalOf(status, m.Topic, m.Partition) != "" })
+		moving = slices.DeleteFunc(moving, func(m reassign.Moving) bool { return balancing.GoalOf(status, m.Topic, m.Partition) != "" })
 	}
 	if len(moving) == 0 {
 		return errors.New("no reassignments in progress to throttle: start a throttled one with `kvorum partitions move --throttle`")
@@ -227,7 +228,7 @@ func throttleMoves(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, ra
 	verb := "throttled"
 	if dryRun {
 		verb = "would throttle"
-	} else if err := c.Throttle(ctx, MovesOf(moving), int64(rate)); err != nil {
+	} else if err := reassign.Throttle(ctx, c, MovesOf(moving), int64(rate)); err != nil {
 		return err
 	}
 	recordMoves(cmd, moving, output.Result{Action: "throttle", DryRun: dryRun, Details: map[string]int64{"bytes_per_second": int64(rate)}})
@@ -258,10 +259,10 @@ func cancelCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				warnOfRestart(cmd, moving, status)
 				if !dryRun && len(moving) > 0 {
-					if err := c.CancelMoves(ctx, moving); err != nil {
+					if err := reassign.CancelMoves(ctx, c, moving); err != nil {
 						return cancelFailure(err, len(moving))
 					}
-					if err := c.Unthrottle(ctx, topics); err != nil {
+					if err := reassign.Unthrottle(ctx, c, topics); err != nil {
 						return fmt.Errorf("the reassignments were canceled, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
 					}
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/setaside"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -24,13 +25,13 @@ func straysCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"A broker removes a stray log only if it can prove that the log is obsolete. The others remain until\n" +
 			"you delete them or run `kvorum topic adopt`. See docs/operate/stray-logs.md.",
 	}
-	export := exportCommand(flags, (*admin.Cluster).ListStrays, "strays", "a stray log")
+	export := exportCommand(flags, setaside.ListStrays, "strays", "a stray log")
 	export.Short = "Print the records of a stray log"
 	cmd.AddCommand(straysListCommand(flags), export, straysDeleteCommand(flags))
 	return cmd
 }
 
-func strayRows(strays []admin.SetAside) [][]string {
+func strayRows(strays []setaside.Entry) [][]string {
 	rows := [][]string{{"ID", "BROKER", "PARTITION", "TOPIC ID", "OFFSETS", "SIZE", "REASON", "SINCE"}}
 	for _, a := range strays {
 		offsets, reason, topicID := "-", string(a.Stray.Reason), "-"
@@ -54,7 +55,7 @@ func strayRows(strays []admin.SetAside) [][]string {
 }
 
 // ofTopic reports whether a stray belongs to the topic with a name or an ID.
-func ofTopic(a admin.SetAside, nameOrID string) bool {
+func ofTopic(a setaside.Entry, nameOrID string) bool {
 	return a.Topic == nameOrID || a.TopicID.String() == nameOrID
 }
 
@@ -66,8 +67,8 @@ func straysListCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Exits with status 1 if a broker does not respond, because the list may be incomplete.",
 		Example: "  kvorum partitions strays list\n  kvorum partitions strays list orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
-			return withListing(cmd, flags, (*admin.Cluster).ListStrays, func(_ context.Context, _ *admin.Cluster, list admin.SetAsideList) error {
-				strays := slices.DeleteFunc(list.Copies, func(a admin.SetAside) bool {
+			return withListing(cmd, flags, setaside.ListStrays, func(_ context.Context, _ *admin.Cluster, list setaside.Listing) error {
+				strays := slices.DeleteFunc(list.Copies, func(a setaside.Entry) bool {
 					return len(topics) > 0 && !slices.ContainsFunc(topics, func(topic string) bool { return ofTopic(a, topic) })
 				})
 				if err := list.Unsupported(); err != nil {
@@ -94,7 +95,7 @@ func straysDeleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if len(ids)+len(topics) == 0 {
 				return exit.UsageError("specify the IDs of stray logs, or --topics")
 			}
-			return withListing(cmd, flags, (*admin.Cluster).ListStrays, func(ctx context.Context, c *admin.Cluster, list admin.SetAsideList) error {
+			return withListing(cmd, flags, setaside.ListStrays, func(ctx context.Context, c *admin.Cluster, list setaside.Listing) error {
 				for _, topic := range topics {
 					before := len(ids)
 					for _, a := range list.Copies {

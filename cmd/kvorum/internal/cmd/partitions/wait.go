@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/internal/clock"
 )
@@ -26,9 +27,9 @@ const (
 // Waiter waits for reassignments to complete.
 type Waiter struct {
 	Cluster *admin.Cluster
-	Moves   []admin.Move
+	Moves   []reassign.Move
 	// Pending lists the reassignments that have not started. At most MaxConcurrent run concurrently.
-	Pending       []admin.Move
+	Pending       []reassign.Move
 	MaxConcurrent int
 	Topics        []string // topics to unthrottle at the end; empty means all
 }
@@ -54,11 +55,11 @@ func (w *Waiter) Wait(ctx context.Context, cmd *cobra.Command, verbose bool) err
 	}
 	if len(w.Pending) > 0 {
 		hint := " (run the same command to start them after the others complete)"
-		if errors.Is(err, admin.ErrOvertaken) {
+		if errors.Is(err, reassign.ErrOvertaken) {
 			hint = ""
 		}
 		err = fmt.Errorf("%w, %s not started%s", err, output.PartitionCount(len(w.Pending)), hint)
-		if failed := w.Cluster.Unthrottle(context.WithoutCancel(ctx), TopicsOf(w.Pending)); failed != nil {
+		if failed := reassign.Unthrottle(context.WithoutCancel(ctx), w.Cluster, TopicsOf(w.Pending)); failed != nil {
 			err = fmt.Errorf("%w; they are still throttled: %w", err, failed)
 		}
 	}
@@ -73,7 +74,7 @@ func (w *Waiter) follow(ctx context.Context, cmd *cobra.Command) error {
 	reassignProgress := newReassignProgress(w.Moves)
 	line := ""
 	for lastResponse, measured := time.Now(), (time.Time{}); ; {
-		left, err := w.Cluster.Moves(ctx)
+		left, err := reassign.Moves(ctx, w.Cluster)
 		if err == nil {
 			lastResponse = time.Now()
 			left = reassignProgress.own(left)
@@ -83,7 +84,7 @@ func (w *Waiter) follow(ctx context.Context, cmd *cobra.Command) error {
 			if len(left) == 0 && len(w.Pending) == 0 {
 				return nil
 			}
-			if time.Since(measured) >= sizePollInterval && w.Cluster.Measure(ctx, left) == nil {
+			if time.Since(measured) >= sizePollInterval && reassign.Measure(ctx, w.Cluster, left) == nil {
 				measured = time.Now()
 				line = reassignProgress.line(left, w.Pending, measured)
 			}
@@ -103,7 +104,7 @@ func (w *Waiter) startMore(ctx context.Context, left int) error {
 	if n <= 0 {
 		return nil
 	}
-	if err := w.Cluster.Continue(ctx, w.Moves, w.Pending, n); err != nil {
+	if err := reassign.Continue(ctx, w.Cluster, w.Moves, w.Pending, n); err != nil {
 		return err
 	}
 	w.Pending = w.Pending[n:]
@@ -112,11 +113,11 @@ func (w *Waiter) startMore(ctx context.Context, left int) error {
 
 // finish removes the throttle of the finished reassignments. It returns an error if any of them did not end as planned.
 func (w *Waiter) finish(ctx context.Context) error {
-	undone, err := w.Cluster.Undone(ctx, w.Moves)
+	undone, err := reassign.Undone(ctx, w.Cluster, w.Moves)
 	if err != nil {
 		return err
 	}
-	if err := w.Cluster.Unthrottle(ctx, w.Topics); err != nil {
+	if err := reassign.Unthrottle(ctx, w.Cluster, w.Topics); err != nil {
 		return fmt.Errorf("the reassignments finished, but their throttle was not removed: %w; remove it with `kvorum partitions throttle off`", err)
 	}
 	if len(undone) == 0 {
@@ -134,12 +135,12 @@ func (w *Waiter) finish(ctx context.Context) error {
 // reportNonPreferredLeaders reports how many of the reassigned partitions are not led by their preferred replica. If auto.leader.rebalance.enable is true,
 // leadership moves automatically later.
 func (w *Waiter) reportNonPreferredLeaders(ctx context.Context, cmd *cobra.Command) error {
-	plan, err := w.Cluster.PlanElect(ctx, TopicsOf(w.Moves), false)
+	plan, err := reassign.PlanElect(ctx, w.Cluster, TopicsOf(w.Moves), false)
 	if err != nil {
 		return err
 	}
-	plan = slices.DeleteFunc(plan, func(e admin.Election) bool {
-		return !slices.ContainsFunc(w.Moves, func(m admin.Move) bool { return m.Topic == e.Topic && m.Partition == e.Partition })
+	plan = slices.DeleteFunc(plan, func(e reassign.Election) bool {
+		return !slices.ContainsFunc(w.Moves, func(m reassign.Move) bool { return m.Topic == e.Topic && m.Partition == e.Partition })
 	})
 	if len(plan) > 0 {
 		output.Fprintf(cmd.OutOrStdout(), "%s not led by the preferred replica yet: run `kvorum partitions elect` to move leadership now\n",

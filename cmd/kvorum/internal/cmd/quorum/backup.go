@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/metadata"
+	"kvorum/admin/restore"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -38,7 +39,7 @@ func backupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			b, err := w.Controllers.Backup(cmd.Context(), args[0], withoutSecrets)
+			b, err := metadata.CreateBackup(cmd.Context(), w.Controllers, args[0], withoutSecrets)
 			if err != nil {
 				return err
 			}
@@ -59,8 +60,8 @@ func restoreCommand() *cobra.Command {
 	var only []string
 	var dryRun bool
 	var out output.Printer
-	kinds := make([]string, len(admin.RestoredKinds))
-	for i, kind := range admin.RestoredKinds {
+	kinds := make([]string, len(restore.Kinds))
+	for i, kind := range restore.Kinds {
 		kinds[i] = string(kind)
 	}
 	cmd := &cobra.Command{
@@ -76,7 +77,7 @@ func restoreCommand() *cobra.Command {
 		Example: "  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --dry-run\n" +
 			"  kvorum quorum restore /backup/2026-01-31 --brokers host1:9092 --only topics",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			chosen := admin.RestoredKinds
+			chosen := restore.Kinds
 			if len(only) > 0 {
 				chosen = nil
 			}
@@ -84,19 +85,19 @@ func restoreCommand() *cobra.Command {
 				if !slices.Contains(kinds, kind) {
 					return exit.UsageError(fmt.Sprintf("invalid --only %q: must be one of %s", kind, strings.Join(kinds, ", ")))
 				}
-				chosen = append(chosen, admin.RestoredKind(kind))
+				chosen = append(chosen, restore.Kind(kind))
 			}
 			_, state, err := metadata.ReadBackup(args[0])
 			if err != nil {
 				return err
 			}
 			return to.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				items, err := c.Restore(ctx, state, chosen, dryRun)
+				items, err := restore.FromBackup(ctx, c, state, chosen, dryRun)
 				rows := [][]string{{"KIND", "NAME", "STATE", ""}}
 				failed := 0
 				for _, i := range items {
 					rows = append(rows, []string{string(i.Kind), i.Name, string(i.State), i.Why})
-					if i.State == admin.RestoredNot {
+					if i.State == restore.RestoredNot {
 						failed++
 					}
 				}

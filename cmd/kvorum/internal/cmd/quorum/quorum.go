@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/quorum"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -96,7 +97,7 @@ func confirmRemoval(cmd *cobra.Command, access admin.Access, ids []string) error
 }
 
 // changeQuorum adds or removes the controllers with the given IDs, one at a time.
-func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []string, dryRun bool) ([]*admin.VoterChange, error) {
+func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []string, dryRun bool) ([]*quorum.VoterChange, error) {
 	var ids []kafka.NodeID
 	for _, text := range texts {
 		id, err := strconv.ParseInt(text, 10, 32)
@@ -108,14 +109,14 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 	totalTimeout := access.Timeout
 	access.Timeout = min(connect.ControllerTimeout, totalTimeout)
 	if dryRun {
-		return access.PlanVoterChanges(ctx, add, ids)
+		return quorum.PlanVoterChanges(ctx, access, add, ids)
 	}
-	var changes []*admin.VoterChange
+	var changes []*quorum.VoterChange
 	for _, id := range ids {
-		plan, err := access.PlanVoterChange(ctx, add, id)
+		plan, err := quorum.PlanVoterChange(ctx, access, add, id)
 		if err == nil {
 			within, cancel := context.WithTimeout(ctx, totalTimeout)
-			err = access.ChangeVoters(within, plan, !access.ThroughBrokers)
+			err = quorum.ChangeVoters(within, access, plan, !access.ThroughBrokers)
 			cancel()
 		}
 		if err != nil {
@@ -126,7 +127,7 @@ func changeQuorum(ctx context.Context, access admin.Access, add bool, texts []st
 	return changes, nil
 }
 
-func changeRow(c *admin.VoterChange) []string {
+func changeRow(c *quorum.VoterChange) []string {
 	result := map[bool]string{true: "would be added", false: "would be removed"}[c.Add]
 	switch {
 	case c.Done && c.Unregisters:
@@ -160,7 +161,7 @@ func statusCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			status, err := access.Quorum(cmd.Context())
+			status, err := quorum.Describe(cmd.Context(), access)
 			if err != nil {
 				return advice.Unhealthy(err)
 			}
@@ -197,7 +198,7 @@ func statusCommand() *cobra.Command {
 }
 
 // downgradeStatus returns a line that states whether the controllers can still be downgraded to a release without dynamic quorum support.
-func downgradeStatus(s *admin.QuorumStatus) string {
+func downgradeStatus(s *quorum.Status) string {
 	switch {
 	case s.Changed == nil:
 		return ""
@@ -209,7 +210,7 @@ func downgradeStatus(s *admin.QuorumStatus) string {
 }
 
 // staleRegistrations returns a line for each controller that has left the quorum but is still registered.
-func staleRegistrations(s *admin.QuorumStatus, now time.Time) string {
+func staleRegistrations(s *quorum.Status, now time.Time) string {
 	var text strings.Builder
 	for _, id := range s.Left(now) {
 		output.Fprintf(&text, "controller %d has left the quorum but is still registered: unregister it with `kvorum quorum remove %d`\n", id, id)
@@ -217,7 +218,7 @@ func staleRegistrations(s *admin.QuorumStatus, now time.Time) string {
 	return text.String()
 }
 
-func replicaRow(r admin.QuorumReplica, role string, now time.Time) []string {
+func replicaRow(r quorum.Replica, role string, now time.Time) []string {
 	caughtUp := "never"
 	if r.CaughtUpMs >= 0 {
 		caughtUp = now.Sub(time.UnixMilli(r.CaughtUpMs)).Round(time.Millisecond).String() + " ago"

@@ -31,7 +31,7 @@ func recoverCommand() *cobra.Command {
 
 // recoveryCommand creates `kvorum quorum recover plan` or `kvorum quorum recover execute`.
 func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
-	var r admin.Recovery
+	var r metadata.Recovery
 	var lost []int32
 	var dryRun bool
 	var out output.Printer
@@ -110,7 +110,7 @@ func recoveryCommand(from *connect.BrokerFlags, execute bool) *cobra.Command {
 }
 
 // confirmRecovery shows the plan and asks for confirmation on a terminal.
-func confirmRecovery(cmd *cobra.Command, r *admin.Recovery, access admin.Access) error {
+func confirmRecovery(cmd *cobra.Command, r *metadata.Recovery, access admin.Access) error {
 	if !cli.Prompts(cmd) {
 		return nil
 	}
@@ -132,7 +132,7 @@ func recoverShowCommand(from *connect.BrokerFlags) *cobra.Command {
 		Use: "show", Short: "Show each broker's metadata offset and the recovery it takes part in", Args: cobra.NoArgs,
 		Example: "  kvorum quorum recover show --brokers host1:9092",
 	}, func(ctx context.Context, access admin.Access, _ []string) ([]metadata.RecoveryState, error) {
-		return access.RecoveryStates(ctx)
+		return metadata.RecoveryStates(ctx, access)
 	})
 }
 
@@ -156,9 +156,9 @@ func recoverAbortCommand(from *connect.BrokerFlags) *cobra.Command {
 			}
 		}
 		if !dryRun && !cli.Prompts(cmd) {
-			return access.GiveUpRecovery(ctx, id)
+			return metadata.GiveUpRecovery(ctx, access, id)
 		}
-		states, err := access.RecoveryStates(ctx)
+		states, err := metadata.RecoveryStates(ctx, access)
 		if err != nil {
 			return nil, err
 		}
@@ -171,7 +171,7 @@ func recoverAbortCommand(from *connect.BrokerFlags) *cobra.Command {
 		if err := cli.Confirm(cmd, question); err != nil {
 			return nil, err
 		}
-		return access.GiveUpRecovery(ctx, id)
+		return metadata.GiveUpRecovery(ctx, access, id)
 	})
 }
 

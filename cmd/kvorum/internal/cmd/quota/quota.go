@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -36,7 +38,7 @@ func Command() *cobra.Command {
 
 // entityFlags holds the flags that select a quota entity.
 type entityFlags struct {
-	admin.QuotaEntity
+	security.QuotaEntity
 	defaults []string
 }
 
@@ -59,7 +61,7 @@ func (q *entityFlags) resolve() error {
 		case *field != "":
 			return exit.UsageError(fmt.Sprintf("--default %s and --%s %s cannot be used together", name, name, *field))
 		}
-		*field = admin.DefaultQuota
+		*field = security.DefaultQuota
 	}
 	if q.IP != "" && q.User+q.ClientID != "" {
 		return exit.UsageError("an IP address quota cannot be combined with a user or client ID")
@@ -72,7 +74,7 @@ func (q *entityFlags) requireEntity() error {
 	if err := q.resolve(); err != nil {
 		return err
 	}
-	if q.QuotaEntity == (admin.QuotaEntity{}) {
+	if q.QuotaEntity == (security.QuotaEntity{}) {
 		return exit.UsageError("specify a quota entity: --user, --client, --ip or --default")
 	}
 	return nil
@@ -150,7 +152,7 @@ func setCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				if err := c.AlterQuota(ctx, of.QuotaEntity, values, nil, dryRun); err != nil {
+				if err := security.AlterQuota(ctx, c, of.QuotaEntity, values, nil, dryRun); err != nil {
 					return err
 				}
 				if err := output.ReportResult(cmd, dryRun, "set "+strings.Join(args, " "), strings.Join(args, " ")+" is set", []string{of.String()}); err != nil ||
@@ -182,7 +184,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				quotas, err := c.Quotas(ctx, of.QuotaEntity)
+				quotas, err := security.Quotas(ctx, c, of.QuotaEntity)
 				if err != nil {
 					return err
 				}
@@ -220,7 +222,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if err := c.AlterQuota(ctx, of.QuotaEntity, nil, gone, dryRun); err != nil {
+				if err := security.AlterQuota(ctx, c, of.QuotaEntity, nil, gone, dryRun); err != nil {
 					return err
 				}
 				if err := output.ReportResult(cmd, dryRun, "remove "+strings.Join(gone, " "), strings.Join(gone, " ")+" removed",
@@ -239,7 +241,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 // limitTable returns a table of old and new limits.
 func limitTable(keys []string, before, after map[string]float64) [][]string {
-	changes := make([]admin.ConfigChange, len(keys))
+	changes := make([]cluster.ConfigChange, len(keys))
 	text := func(limits map[string]float64, key string) *string {
 		value, ok := limits[key]
 		if !ok {
@@ -248,14 +250,14 @@ func limitTable(keys []string, before, after map[string]float64) [][]string {
 		return new(output.Quota(&value))
 	}
 	for i, key := range keys {
-		changes[i] = admin.ConfigChange{Key: key, Old: text(before, key), New: text(after, key)}
+		changes[i] = cluster.ConfigChange{Key: key, Old: text(before, key), New: text(after, key)}
 	}
 	return configs.ChangeTable(changes)
 }
 
 // limitsOf returns the limits of an entity's quota, or nil if it has no quota.
-func limitsOf(ctx context.Context, c *admin.Cluster, of admin.QuotaEntity) (map[string]float64, error) {
-	quotas, err := c.Quotas(ctx, of)
+func limitsOf(ctx context.Context, c *admin.Cluster, of security.QuotaEntity) (map[string]float64, error) {
+	quotas, err := security.Quotas(ctx, c, of)
 	if err != nil {
 		return nil, err
 	}
@@ -268,7 +270,7 @@ func limitsOf(ctx context.Context, c *admin.Cluster, of admin.QuotaEntity) (map[
 }
 
 // chosenLimits returns keys after checking that each one is set. If keys is empty, it returns all keys that are set.
-func chosenLimits(of admin.QuotaEntity, existing map[string]float64, keys []string) ([]string, error) {
+func chosenLimits(of security.QuotaEntity, existing map[string]float64, keys []string) ([]string, error) {
 	for _, key := range keys {
 		if _, ok := existing[key]; !ok {
 			return nil, fmt.Errorf("the quota for %s has no %s limit: list the quotas with `kvorum quota list`", of, key)

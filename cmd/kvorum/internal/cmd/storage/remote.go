@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/remoteverify"
+	"kvorum/admin/remoteverify/report"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
 	"kvorum/cmd/kvorum/internal/cli"
@@ -29,7 +31,7 @@ func remoteCommand() *cobra.Command {
 
 func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var out output.Printer
-	var options admin.RemoteVerify
+	var options remoteverify.Options
 	cmd := &cobra.Command{
 		Use: "verify URL|SERVER_PROPERTIES", Short: "Check the bucket for holes, missing objects and orphans", Args: cobra.ExactArgs(1),
 		Long: "Compare the bucket with __remote_log_metadata and with the offsets of the tiered partitions. Specify the\n" +
@@ -58,7 +60,7 @@ func remoteVerifyCommand(flags *connect.BrokerFlags) *cobra.Command {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 				p := output.NewProgress(cmd)
 				options.Prefix, options.Keys, options.Progress = location.Prefix, keys, func(status string) { p.Update("%s", status) }
-				report, err := c.VerifyRemote(ctx, options)
+				report, err := remoteverify.Run(ctx, c, options)
 				p.End()
 				if err != nil {
 					return fmt.Errorf("verify %s: %w", location, err)
@@ -92,7 +94,7 @@ func locateBucket(cmd *cobra.Command, source string, withKeys bool) (config.Remo
 	return node.Broker.Remote.Store, options.Keys, err
 }
 
-func printRemoteReport(cmd *cobra.Command, out *output.Printer, location config.RemoteStore, r *admin.RemoteReport) error {
+func printRemoteReport(cmd *cobra.Command, out *output.Printer, location config.RemoteStore, r *report.Report) error {
 	findings := [][]string{{"KIND", "PARTITION", "PROBLEM", "OBJECT"}}
 	for _, f := range r.Findings {
 		findings = append(findings, []string{string(f.Kind), f.Partition, f.Detail, output.OrDash(f.Key)})

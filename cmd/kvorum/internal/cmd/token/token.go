@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -35,12 +36,12 @@ func Command() *cobra.Command {
 
 // createdToken is a new token and its password, which only the create command prints.
 type createdToken struct {
-	admin.Token
+	security.Token
 	Password string `json:"password"`
 }
 
 func createCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var n admin.NewToken
+	var n security.NewToken
 	var dryRun bool
 	var out output.Printer
 	cmd := &cobra.Command{
@@ -60,7 +61,7 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if dryRun {
 					return checkCreate(ctx, cmd, c, &out, n)
 				}
-				t, err := c.CreateToken(ctx, n)
+				t, err := security.CreateToken(ctx, c, n)
 				if err != nil {
 					return err
 				}
@@ -82,8 +83,8 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 // checkCreate is the dry run of the create command. Kafka has no validate-only mode for tokens, but it rejects a request to list them for the same
 // reasons: tokens are disabled, or the connection is not authenticated with a password or a certificate.
-func checkCreate(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, n admin.NewToken) error {
-	if _, err := c.Tokens(ctx); err != nil {
+func checkCreate(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out *output.Printer, n security.NewToken) error {
+	if _, err := security.Tokens(ctx, c); err != nil {
 		return err
 	}
 	name := "token for " + cmp.Or(n.Owner, "the caller")
@@ -95,11 +96,11 @@ func checkCreate(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, out 
 
 // checkChange is the dry run of the renew and expire commands.
 func checkChange(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, id string) error {
-	tokens, err := c.Tokens(ctx)
+	tokens, err := security.Tokens(ctx, c)
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(tokens, func(t admin.Token) bool { return t.ID == id }) {
+	if !slices.ContainsFunc(tokens, func(t security.Token) bool { return t.ID == id }) {
 		return fmt.Errorf("token %s not found, or you are not authorized to describe it: list the tokens with `kvorum token list`", id)
 	}
 	return output.ReportResult(cmd, true, cmd.Name(), "", []string{id})
@@ -120,9 +121,9 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum token list\n  kvorum token list --owner User:orders -o json",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				tokens, err := c.Tokens(ctx, owners...)
+				tokens, err := security.Tokens(ctx, c, owners...)
 				if err == nil {
-					tokens, err = cli.SelectNamed("token", tokens, ids, func(t admin.Token) string { return t.ID })
+					tokens, err = cli.SelectNamed("token", tokens, ids, func(t security.Token) string { return t.ID })
 				}
 				if err != nil {
 					return err
@@ -151,7 +152,7 @@ func renewCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if dryRun {
 					return checkChange(ctx, cmd, c, ids[0])
 				}
-				until, err := c.RenewToken(ctx, ids[0], by)
+				until, err := security.RenewToken(ctx, c, ids[0], by)
 				if err != nil {
 					return err
 				}
@@ -179,7 +180,7 @@ func expireCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Expire delegation token "+ids[0]); err != nil {
 					return err
 				}
-				until, err := c.ExpireToken(ctx, ids[0], after)
+				until, err := security.ExpireToken(ctx, c, ids[0], after)
 				if err != nil {
 					return err
 				}

@@ -9,13 +9,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/topics"
+	"kvorum/admin/undelete"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 type adoptFlags struct {
-	how          admin.Adoption
+	how          undelete.Adoption
 	transactions string
 	configs      []string
 	out          output.Printer
@@ -40,8 +42,8 @@ func adoptCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if f.how.Configs, err = cli.KeyValues(f.configs); err != nil {
 				return err
 			}
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-				if err := f.run(ctx, cmd, c, t, args[0]); err != nil {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if err := f.run(ctx, cmd, c, args[0]); err != nil {
 					return fmt.Errorf("adopt topic %s: %w", args[0], err)
 				}
 				return nil
@@ -60,22 +62,22 @@ func adoptCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func (f *adoptFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, nameOrID string) error {
+func (f *adoptFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, nameOrID string) error {
 	preview := f.how
 	preview.DryRun = true
-	topic, err := c.AdoptTopic(ctx, nameOrID, preview)
+	topic, err := undelete.AdoptTopic(ctx, c, nameOrID, preview)
 	if err != nil {
 		return err
 	}
 	if f.how.Replace {
-		reportRestorable(ctx, cmd, t, []string{topic.Name})
+		reportRestorable(ctx, cmd, c, []string{topic.Name})
 		if err := cli.ConfirmOnCluster(ctx, cmd, c, "Delete the current topic "+topic.Name+" and replace it with the adopted one"); err != nil {
 			return err
 		}
 	}
 	if f.how.DryRun {
 		output.Fprintf(cmd.ErrOrStderr(), "Dry run: topic %s (ID %s) would be adopted.\n", topic.Name, topic.ID)
-	} else if topic, err = c.AdoptTopic(ctx, topic.ID.String(), f.how); err == nil {
+	} else if topic, err = undelete.AdoptTopic(ctx, c, topic.ID.String(), f.how); err == nil {
 		output.Fprintf(cmd.ErrOrStderr(), "Adopted topic %s (ID %s). Set its configs with `kvorum topic config set`.\n", topic.Name, topic.ID)
 	} else if topic == nil {
 		return err
@@ -85,5 +87,5 @@ func (f *adoptFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 		replicas := strings.ReplaceAll(strings.Trim(fmt.Sprint(p.Replicas), "[]"), " ", ",")
 		rows = append(rows, []string{fmt.Sprint(p.Partition), replicas, fmt.Sprint(p.Logs), fmt.Sprint(p.StartOffset), fmt.Sprint(p.EndOffset)})
 	}
-	return errors.Join(f.out.PrintTables(cmd, topic, rows, configTable([]admin.Topic{{Name: topic.Name, Configs: topic.Configs}})), err)
+	return errors.Join(f.out.PrintTables(cmd, topic, rows, configTable([]topics.Topic{{Name: topic.Name, Configs: topic.Configs}})), err)
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -17,7 +19,7 @@ import (
 )
 
 func analyzeCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var analyze admin.Analyze
+	var analyze records.Analyze
 	var offset string
 	var out output.Printer
 	cmd := &cobra.Command{
@@ -31,7 +33,7 @@ func analyzeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum topic analyze orders\n  kvorum topic analyze orders --offset @-1h --for 30s\n  kvorum topic analyze orders -p 0 -o json",
 		RunE: func(cmd *cobra.Command, names []string) (err error) {
 			analyze.Topic = names[0]
-			if analyze.Span, err = admin.ParseSpan(offset, time.Now()); err != nil {
+			if analyze.Span, err = offsets.ParseSpan(offset, time.Now()); err != nil {
 				return exit.UsageError("--offset: " + err.Error())
 			}
 			if analyze.For < 0 {
@@ -40,7 +42,7 @@ func analyzeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			p := output.NewProgress(cmd)
 			analyze.Progress = func(offsets, total int64) { p.Update("%d%% of %d offsets read", 100*offsets/max(total, 1), total) }
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				found, err := c.Analyze(ctx, &analyze)
+				found, err := records.AnalyzeTopic(ctx, c, &analyze)
 				p.End()
 				if err != nil {
 					return err
@@ -56,7 +58,7 @@ func analyzeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func analysisTables(a *admin.TopicAnalysis) [][][]string {
+func analysisTables(a *records.TopicAnalysis) [][][]string {
 	sizes := [][]string{{"SIZE OF", "AVERAGE", "MEDIAN", "P99", "MAX"}}
 	for _, s := range a.Sizes {
 		text := output.Bytes
@@ -75,7 +77,7 @@ func analysisTables(a *admin.TopicAnalysis) [][][]string {
 	return [][][]string{analysisHead(a), producerTable(a), sizes, codecs, keyTable(a), skewTable(a)}
 }
 
-func analysisHead(a *admin.TopicAnalysis) [][]string {
+func analysisHead(a *records.TopicAnalysis) [][]string {
 	read := "all"
 	if a.Offsets < a.Total {
 		read = share(a.Offsets, a.Total)
@@ -87,7 +89,7 @@ func analysisHead(a *admin.TopicAnalysis) [][]string {
 	}
 }
 
-func producerTable(a *admin.TopicAnalysis) [][]string {
+func producerTable(a *records.TopicAnalysis) [][]string {
 	keys := output.Decimal(a.Keys.Distinct)
 	if !a.Keys.Exact {
 		keys = "about " + keys
@@ -99,7 +101,7 @@ func producerTable(a *admin.TopicAnalysis) [][]string {
 	}
 }
 
-func keyTable(a *admin.TopicAnalysis) [][]string {
+func keyTable(a *records.TopicAnalysis) [][]string {
 	rows := [][]string{{"TOP KEYS", "RECORDS", "SHARE"}}
 	for _, k := range a.Keys.Heaviest {
 		records := output.Decimal(k.AtLeast)
@@ -115,7 +117,7 @@ func keyTable(a *admin.TopicAnalysis) [][]string {
 	return rows
 }
 
-func skewTable(a *admin.TopicAnalysis) [][]string {
+func skewTable(a *records.TopicAnalysis) [][]string {
 	rows := [][]string{{"PARTITION", "START", "END", "RECORDS", "STORED", "SHARE", "FIRST", "LAST"}}
 	for _, p := range a.Partitions {
 		rows = append(rows, []string{strconv.Itoa(int(p.Partition)), output.Decimal(p.Start), output.Decimal(p.End), output.Decimal(p.Records), output.Bytes(p.Bytes),

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/clone"
+	"kvorum/admin/records"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -56,19 +58,19 @@ func cloneCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func (f *cloneFlags) run(ctx context.Context, cmd *cobra.Command, from, to *admin.Cluster, names []string) error {
-	plan, err := from.PlanClone(ctx, names[0], to, names[len(names)-1], f.replicas)
+	plan, err := clone.PlanTopic(ctx, from, names[0], to, names[len(names)-1], f.replicas)
 	if err != nil {
 		return err
 	}
 	if !f.dryRun {
 		p := output.NewProgress(cmd)
-		err = plan.Run(ctx, f.compression, f.maxBytes, func(now admin.ConsumeProgress) { p.Update("%s", progressOf(&now)) })
+		err = plan.Run(ctx, f.compression, f.maxBytes, func(now records.ConsumeProgress) { p.Update("%s", progressOf(&now)) })
 		p.End()
 	}
 	return errors.Join(f.out.PrintTables(cmd, plan, cloneHead(plan, f.dryRun), cloneParts(plan, f.dryRun)), err)
 }
 
-func cloneHead(t *admin.TopicClone, dryRun bool) [][]string {
+func cloneHead(t *clone.Topic, dryRun bool) [][]string {
 	state := "created"
 	switch {
 	case t.Exists:
@@ -84,7 +86,7 @@ func cloneHead(t *admin.TopicClone, dryRun bool) [][]string {
 		{t.From, t.To, state, strconv.Itoa(t.Replicas), output.OrDash(strings.Join(configs, " "))}}
 }
 
-func cloneParts(t *admin.TopicClone, dryRun bool) [][]string {
+func cloneParts(t *clone.Topic, dryRun bool) [][]string {
 	rows := [][]string{{"PARTITION", "START", "END", "ALREADY COPIED", "COPIED"}}
 	if dryRun {
 		rows[0] = rows[0][:4]

@@ -8,7 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/admin/declared"
+	"kvorum/admin/reconcile"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -31,11 +34,11 @@ func configDescribeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  DYNAMIC_TOPIC_CONFIG           Set on the topic.\n" + configs.SourceHelp,
 		Example: "  kvorum topic config describe orders\n  kvorum topic config describe orders retention.ms cleanup.policy -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
-				if _, err := t.Metadata(ctx, args[0]); err != nil {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if _, err := topics.Metadata(ctx, c, args[0]); err != nil {
 					return err
 				}
-				all, err := t.Configs(ctx, args[0])
+				all, err := topics.Configs(ctx, c, args[0])
 				if err != nil {
 					return err
 				}
@@ -110,17 +113,17 @@ func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name st
 	if err != nil {
 		return err
 	}
-	return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-		if names, err := skipMissing(ctx, cmd, t, []string{name}, a.ifExists); len(names) == 0 {
+	return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+		if names, err := skipMissing(ctx, cmd, c, []string{name}, a.ifExists); len(names) == 0 {
 			return err
 		}
-		if err := configs.CheckDeletable(ctx, t, name, remove); err != nil {
+		if err := configs.CheckDeletable(ctx, c, name, remove); err != nil {
 			return err
 		}
 		alter := func(dryRun bool) error {
-			return configs.SuggestName(t.AlterConfigs(ctx, name, values, remove, dryRun), config.ScopeTopic, slices.Sorted(maps.Keys(values)))
+			return configs.SuggestName(topics.AlterConfigs(ctx, c, name, values, remove, dryRun), config.ScopeTopic, slices.Sorted(maps.Keys(values)))
 		}
-		discarded, disables := discardedByDisabling(ctx, t, name, values, remove)
+		discarded, disables := discardedByDisabling(ctx, c, name, values, remove)
 		var losses []string
 		if a.dryRun || cli.Prompts(cmd) {
 			losses = retentionLosses(ctx, c, name, values, remove)
@@ -145,16 +148,16 @@ func (a *alteration) run(cmd *cobra.Command, flags *connect.BrokerFlags, name st
 		if err != nil {
 			return err
 		}
-		var changes []admin.ConfigChange
+		var changes []cluster.ConfigChange
 		if a.dryRun {
-			changes, err = t.ConfigChanges(ctx, name, values, remove)
+			changes, err = topics.ConfigChanges(ctx, c, name, values, remove)
 		} else {
 			err = alter(false)
 		}
 		if err != nil {
 			return err
 		}
-		warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, t, name, remove) })
+		warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return remainsTiered(ctx, c, name, remove) })
 		return configs.ReportChanges(cmd, a.dryRun, name, changes)
 	})
 }
@@ -172,7 +175,7 @@ func retentionLosses(ctx context.Context, c *admin.Cluster, name string, values 
 	if len(changed) == 0 {
 		return nil
 	}
-	plan, err := c.Declare(ctx, &declared.Desired{Topics: []declared.Topic{{Name: name, Configs: changed}}}, false)
+	plan, err := reconcile.Plan(ctx, c, &declared.Desired{Topics: []declared.Topic{{Name: name, Configs: changed}}}, false)
 	switch {
 	case err != nil:
 		return []string{"the change may delete records, because the current retention configs could not be read: " + err.Error()}

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
 	"kvorum/admin/schemas"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -22,7 +24,7 @@ import (
 
 // consumeFlags holds the flags of `kvorum topic consume`, which have the same names as in rpk.
 type consumeFlags struct {
-	consume admin.Consume
+	consume records.Consume
 	offset  offsetFlag
 	format  string
 	filter  []string
@@ -123,14 +125,14 @@ func (f *consumeFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 	p := output.NewProgress(cmd)
 	defer p.End()
 	if f.showsProgress(cmd, p) {
-		f.consume.Progress = func(now admin.ConsumeProgress) { p.Update("%s", progressOf(&now)) }
+		f.consume.Progress = func(now records.ConsumeProgress) { p.Update("%s", progressOf(&now)) }
 	}
-	f.consume.Stalled = func(s admin.Stall) { warnOfStall(p.Clearing(cmd.ErrOrStderr()), s) }
+	f.consume.Stalled = func(s records.Stall) { warnOfStall(p.Clearing(cmd.ErrOrStderr()), s) }
 	f.consume.Decode, f.warned = true, map[string]bool{}
 	out := bufio.NewWriterSize(p.Clearing(cmd.OutOrStdout()), 64<<10)
 	var line []byte
 	matched := false
-	err = c.Consume(ctx, &f.consume, func(p *kgo.FetchPartition, r *kgo.Record) error {
+	err = records.Read(ctx, c, &f.consume, func(p *kgo.FetchPartition, r *kgo.Record) error {
 		matched = true
 		f.warn(cmd, r)
 		if line, err = format(line[:0], p, r); err != nil {
@@ -150,7 +152,7 @@ const maxSchemaWarnings = 10
 
 // warn prints each distinct reason why a key or value could not be decoded.
 func (f *consumeFlags) warn(cmd *cobra.Command, r *kgo.Record) {
-	key, value := admin.SchemaNotes(r)
+	key, value := records.SchemaNotes(r)
 	for _, note := range []schemas.Note{key, value} {
 		if note.Problem == "" || f.warned[note.Problem] || len(f.warned) >= maxSchemaWarnings {
 			continue
@@ -173,7 +175,7 @@ func (f *consumeFlags) parse(cmd *cobra.Command) (err error) {
 	if f.consume.Share && f.consume.Group == "" {
 		return exit.UsageError("--share requires --group, the name of the share group")
 	}
-	if f.consume.Span, err = admin.ParseSpan(f.offset.text, time.Now()); err != nil {
+	if f.consume.Span, err = offsets.ParseSpan(f.offset.text, time.Now()); err != nil {
 		return exit.UsageError("--offset: " + err.Error())
 	}
 	if f.consume.Span.To != nil && f.consume.Group != "" && !f.consume.DryRun {
@@ -184,7 +186,7 @@ func (f *consumeFlags) parse(cmd *cobra.Command) (err error) {
 			patterns.Check(cmd, "--filter", patterns.Regex, condition[at+1:])
 		}
 	}
-	if f.consume.Filter, err = admin.ParseRecordFilter(f.filter); err != nil {
+	if f.consume.Filter, err = records.ParseFilter(f.filter); err != nil {
 		return exit.UsageError("--filter " + err.Error())
 	}
 	if f.consume.For < 0 {
@@ -201,7 +203,7 @@ func (f *consumeFlags) showsProgress(cmd *cobra.Command, p *output.Progress) boo
 	return len(f.filter) > 0 || !output.IsTerminal(cmd.OutOrStdout())
 }
 
-func progressOf(p *admin.ConsumeProgress) string {
+func progressOf(p *records.ConsumeProgress) string {
 	text := output.Count(int(p.Records), "record") + " read up to " + output.Time(p.Time)
 	if p.Total > 0 {
 		text = fmt.Sprintf("%d%% of offsets, %s", 100*p.Offsets/p.Total, text)

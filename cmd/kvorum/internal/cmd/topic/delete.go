@@ -9,7 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
 	"kvorum/admin/guardrails"
+	"kvorum/admin/topics"
+	"kvorum/admin/undelete"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/output"
@@ -38,7 +41,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders --if-exists\n  kvorum topic delete customers --purge\n" +
 			"  kvorum topic delete 'test-*' --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error { return f.run(ctx, cmd, c, t, args) })
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return f.run(ctx, cmd, c, args) })
 		},
 	}
 	cmd.Flags().BoolVar(&f.purge, "purge", false, "permanently remove the records immediately")
@@ -50,8 +53,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cmd
 }
 
-func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, args []string) error {
-	names, several, missing := expandExisting(ctx, cmd, t, args, f.regex, f.ifExists)
+func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, args []string) error {
+	names, several, missing := expandExisting(ctx, cmd, c, args, f.regex, f.ifExists)
 	if len(names) == 0 {
 		return missing
 	}
@@ -60,15 +63,15 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 			output.Fprintf(cmd.ErrOrStderr(), "warning: %s is an internal topic: deleting it discards %s\n", name, state)
 		}
 	}
-	remove, action := t.DeleteForGood, "Permanently delete "
+	remove, action := undelete.DeleteForGood, "Permanently delete "
 	if !f.purge {
-		remove, action = t.Delete, "Delete "
-		reportRestorable(ctx, cmd, t, names)
+		remove, action = topics.Delete, "Delete "
+		reportRestorable(ctx, cmd, c, names)
 	}
 	if f.dryRun {
 		// DeleteTopics has no validate-only mode, so a dry run can only check that the topics exist and that no guardrail protects them.
-		_, err := t.Describe(ctx, names)
-		if failed := (admin.Failures{}); err == nil || errors.As(err, &failed) {
+		_, err := topics.Describe(ctx, c, names)
+		if failed := (failure.Failures{}); err == nil || errors.As(err, &failed) {
 			maps.Copy(failed, guardrails.CheckDeletion(ctx, c, names))
 			err = failed.Err()
 		}
@@ -76,19 +79,19 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	}
 	var err error
 	if !several && cli.Prompts(cmd) {
-		if found, err := lookUp(ctx, t, names); len(found) == 0 {
+		if found, err := lookUp(ctx, c, names); len(found) == 0 {
 			return err
 		}
 	}
 	if several && !f.yes {
-		err = confirmDelete(ctx, cmd, c, t, action, names)
+		err = confirmDelete(ctx, cmd, c, action, names)
 	} else {
 		err = cli.ConfirmOnCluster(ctx, cmd, c, action+cli.Named("topic", names))
 	}
 	if err != nil {
 		return err
 	}
-	if err = remove(ctx, names); f.ifExists { // Another client may have deleted a topic in the meantime.
+	if err = remove(ctx, c, names); f.ifExists { // Another client may have deleted a topic in the meantime.
 		names, err = output.SkipFailures(cmd, names, err, kerr.UnknownTopicOrPartition, "does not exist")
 	}
 	return errors.Join(output.ReportEach(cmd, false, "delete", "deleted", names, err), missing)

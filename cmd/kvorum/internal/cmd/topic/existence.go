@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -18,11 +19,11 @@ func addIfExists(cmd *cobra.Command, ifExists *bool) {
 
 // skipMissing implements --if-exists. It returns the names of the topics that exist, and reports the others as skipped. As in kafka-topics.sh, a
 // topic that the principal may not describe counts as missing.
-func skipMissing(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string, ifExists bool) ([]string, error) {
+func skipMissing(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string, ifExists bool) ([]string, error) {
 	if !ifExists {
 		return names, nil
 	}
-	topics, err := t.List(ctx, true)
+	topics, err := topics.List(ctx, c, true)
 	if err != nil {
 		return nil, err
 	}
@@ -39,21 +40,21 @@ func skipMissing(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names
 }
 
 // lookUp returns the partitions of the topics, and Failures for the others. Unlike Topics.Describe, it does not require DESCRIBE_CONFIGS.
-func lookUp(ctx context.Context, t *admin.Topics, names []string) ([]admin.Topic, error) {
-	parsed, err := admin.ParseTopicNames(names, false)
+func lookUp(ctx context.Context, c *admin.Cluster, names []string) ([]topics.Topic, error) {
+	parsed, err := topics.ParseNames(names, false)
 	if err != nil {
 		return nil, err
 	}
-	return t.Find(ctx, parsed)
+	return topics.Find(ctx, c, parsed)
 }
 
 // describeAllowed is like Topics.Describe. If the principal may not describe the configs, it returns the topics without them, together with an error.
-func describeAllowed(ctx context.Context, t *admin.Topics, names []string) ([]admin.Topic, error) {
-	topics, err := t.Describe(ctx, names)
+func describeAllowed(ctx context.Context, c *admin.Cluster, names []string) ([]topics.Topic, error) {
+	topics, err := topics.Describe(ctx, c, names)
 	if len(topics) > 0 || !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return topics, err
 	}
-	topics, failed := lookUp(ctx, t, names)
+	topics, failed := lookUp(ctx, c, names)
 	if len(topics) == 0 {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -36,8 +38,8 @@ func reportPatterns(cmd *cobra.Command, args []string, regex bool, among pattern
 }
 
 // parseNames parses the TOPIC arguments. If they are invalid or have no pattern, no topics are listed, so it checks their syntax immediately.
-func parseNames(cmd *cobra.Command, args []string, regex bool) (admin.TopicNames, error) {
-	names, err := admin.ParseTopicNames(args, regex)
+func parseNames(cmd *cobra.Command, args []string, regex bool) (topics.Names, error) {
+	names, err := topics.ParseNames(args, regex)
 	if !names.Patterns() {
 		reportPatterns(cmd, args, regex, patterns.Candidates{}, patterns.SyntaxOnly)
 	}
@@ -49,7 +51,7 @@ func parseNames(cmd *cobra.Command, args []string, regex bool) (admin.TopicNames
 
 // expandTopics expands the arguments to topic names, and returns Failures for those that match no topic. If no argument is a pattern, it returns them
 // unchecked, because the request that uses them reports unknown topics. several is true if there was a pattern.
-func expandTopics(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args []string, regex bool) (names []string, several bool, failed error) {
+func expandTopics(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, args []string, regex bool) (names []string, several bool, failed error) {
 	parsed, err := parseNames(cmd, args, regex)
 	if err != nil {
 		return nil, false, err
@@ -57,7 +59,7 @@ func expandTopics(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args
 	if !parsed.Patterns() {
 		return args, false, nil
 	}
-	all, err := t.List(ctx, true)
+	all, err := topics.List(ctx, c, true)
 	if err != nil {
 		return nil, true, err
 	}
@@ -70,42 +72,42 @@ func expandTopics(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args
 }
 
 // expandExisting is like expandTopics. If ifExists is set, it skips the names and patterns that match no topic.
-func expandExisting(ctx context.Context, cmd *cobra.Command, t *admin.Topics, args []string, regex, ifExists bool) (names []string, several bool, err error) {
-	names, several, err = expandTopics(ctx, cmd, t, args, regex)
-	if unmatched, ok := errors.AsType[admin.Failures](err); ok && ifExists {
+func expandExisting(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, args []string, regex, ifExists bool) (names []string, several bool, err error) {
+	names, several, err = expandTopics(ctx, cmd, c, args, regex)
+	if unmatched, ok := errors.AsType[failure.Failures](err); ok && ifExists {
 		for _, name := range slices.Sorted(maps.Keys(unmatched)) {
 			output.ReportSkipped(cmd, name, "does not exist")
 		}
 		return names, several, nil
 	}
 	if err == nil && !several {
-		names, err = skipMissing(ctx, cmd, t, names, ifExists)
+		names, err = skipMissing(ctx, cmd, c, names, ifExists)
 	}
 	return names, several, err
 }
 
 // confirmDelete lists the topics that the patterns matched and asks for confirmation, even without a terminal.
-func confirmDelete(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, t *admin.Topics, action string, names []string) error {
-	topics, err := t.Describe(ctx, names)
+func confirmDelete(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, action string, names []string) error {
+	described, err := topics.Describe(ctx, c, names)
 	if err != nil {
 		return err
 	}
-	t.Offsets(ctx, topics)
-	if err := output.WriteTable(cmd.ErrOrStderr(), sizesOf(topics)); err != nil {
+	topics.Offsets(ctx, c, described)
+	if err := output.WriteTable(cmd.ErrOrStderr(), sizesOf(described)); err != nil {
 		return err
 	}
 	if cli.Prompts(cmd) {
-		return cli.ConfirmOnCluster(ctx, cmd, c, action+output.Count(len(topics), "topic"))
+		return cli.ConfirmOnCluster(ctx, cmd, c, action+output.Count(len(described), "topic"))
 	}
 	question := "delete this topic?"
-	if len(topics) > 1 {
-		question = fmt.Sprintf("delete these %d topics?", len(topics))
+	if len(described) > 1 {
+		question = fmt.Sprintf("delete these %d topics?", len(described))
 	}
 	return cli.Confirm(cmd, question)
 }
 
 // sizesOf returns a table of topic sizes. The record counts are upper bounds, because compaction leaves gaps in the offsets.
-func sizesOf(topics []admin.Topic) [][]string {
+func sizesOf(topics []topics.Topic) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITIONS", "RECORDS"}}
 	for _, topic := range topics {
 		var records int64

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -22,7 +23,7 @@ import (
 
 // produceFlags holds the flags of `kvorum topic produce`, which have the same names as in rpk.
 type produceFlags struct {
-	produce   admin.Produce
+	produce   records.Produce
 	format    string
 	written   string
 	file      string
@@ -108,14 +109,14 @@ func (f *produceFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clu
 		return f.printDryRun(ctx, cmd, c, next, format)
 	}
 	var line []byte
-	var records, size int64
+	var written, size int64
 	p := output.NewProgress(cmd)
 	p.Terminal = p.Terminal && !output.IsTerminal(cmd.OutOrStdout()) // the progress line would overwrite the record lines
 	defer p.End()
-	return c.Produce(ctx, &f.produce, next, func(r *kgo.Record) error {
-		records++
+	return records.Write(ctx, c, &f.produce, next, func(r *kgo.Record) error {
+		written++
 		size += int64(len(r.Key) + len(r.Value))
-		p.Update("%d records acknowledged, %s", records, output.Bytes(size))
+		p.Update("%d records acknowledged, %s", written, output.Bytes(size))
 		var err error
 		if line, err = format(line[:0], &kgo.FetchPartition{}, r); err != nil {
 			return err

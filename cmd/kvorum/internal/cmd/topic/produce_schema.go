@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/admin/schemas"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -31,7 +32,7 @@ type produceSchemas struct {
 	valueMessage, keyMessage string
 	register                 bool
 
-	encoding   *admin.Encoding
+	encoding   *records.Encoding
 	records    int  // number of records read
 	lines      bool // each record is one input line
 	mismatched int  // number of records in a dry run that do not match the schema
@@ -111,7 +112,7 @@ func (s *produceSchemas) begin(f *produceFlags, c *admin.Cluster) error {
 		return exit.UsageError("--schema-key requires keys: use --key, or %k in --format")
 	}
 	s.lines = strings.Count(f.format, "\\n") == 1 && strings.HasSuffix(f.format, "\\n") && !strings.Contains(f.format, "{json}")
-	if s.encoding, err = c.Encoding(key, value, f.dryRun); errors.Is(err, admin.ErrNoRegistry) {
+	if s.encoding, err = records.ResolveEncoding(c, key, value, f.dryRun); errors.Is(err, records.ErrNoRegistry) {
 		return exit.UsageError("--schema requires a schema registry: use --registry, or set " + schemas.URLKey + " in the --command-config file")
 	}
 	return err
@@ -134,7 +135,7 @@ func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produc
 		if errors.Is(err, schemas.ErrUnregistered) {
 			return nil, fmt.Errorf("%w: use --register to register it", err)
 		}
-		if _, mismatched := errors.AsType[*admin.UnfitError](err); !mismatched {
+		if _, mismatched := errors.AsType[*records.UnfitError](err); !mismatched {
 			return nil, err
 		}
 		place := "record"
@@ -152,9 +153,9 @@ func (s *produceSchemas) next(ctx context.Context, cmd *cobra.Command, f *produc
 // printDryRun prints the records that would be produced.
 func (f *produceFlags) printDryRun(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, next func() (*kgo.Record, error),
 	format func([]byte, *kgo.FetchPartition, *kgo.Record) ([]byte, error)) error {
-	records := 0
-	err := c.WouldProduce(ctx, &f.produce, next, func(r *kgo.Record) (err error) {
-		records++
+	checked := 0
+	err := records.CheckWrite(ctx, c, &f.produce, next, func(r *kgo.Record) (err error) {
+		checked++
 		var line []byte
 		if cmd.Flags().Changed("output-format") {
 			line, err = format(nil, &kgo.FetchPartition{}, r)
@@ -167,7 +168,7 @@ func (f *produceFlags) printDryRun(ctx context.Context, cmd *cobra.Command, c *a
 		return err
 	})
 	if err == nil && f.schemas.mismatched > 0 {
-		return fmt.Errorf("%d of %d records do not match the schema", f.schemas.mismatched, f.schemas.mismatched+records)
+		return fmt.Errorf("%d of %d records do not match the schema", f.schemas.mismatched, f.schemas.mismatched+checked)
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/undelete"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -29,7 +30,7 @@ func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			topics, err := access.DeletedTopics(cmd.Context())
+			topics, err := undelete.DeletedTopics(cmd.Context(), access)
 			if err != nil {
 				return err
 			}
@@ -44,7 +45,7 @@ func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func deletedRow(t *admin.DeletedTopic) []string {
+func deletedRow(t *undelete.DeletedTopic) []string {
 	var notes []string
 	if len(t.Incomplete) > 0 {
 		notes = append(notes, fmt.Sprintf("records may be missing in %d partitions", len(t.Incomplete)))
@@ -57,7 +58,7 @@ func deletedRow(t *admin.DeletedTopic) []string {
 }
 
 func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
-	var how admin.Restoration
+	var how undelete.Restoration
 	var transactions string
 	cmd := &cobra.Command{
 		Use: "restore TOPIC|ID", Short: "Restore a deleted topic and its records", Args: cobra.ExactArgs(1),
@@ -81,7 +82,7 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return fmt.Errorf("restore topic %s: %w", args[0], err)
 				}
 			}
-			t, err := access.RestoreTopic(cmd.Context(), args[0], how)
+			t, err := undelete.RestoreTopic(cmd.Context(), access, args[0], how)
 			if err != nil {
 				return fmt.Errorf("restore topic %s: %w", args[0], err)
 			}
@@ -99,9 +100,9 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 // transactionEnd parses the value of --transactions.
-func transactionEnd(flag string) (admin.TransactionEnd, error) {
-	switch end := admin.TransactionEnd(flag); end {
-	case "", admin.CommitOpen, admin.AbortOpen:
+func transactionEnd(flag string) (undelete.TransactionEnd, error) {
+	switch end := undelete.TransactionEnd(flag); end {
+	case "", undelete.CommitOpen, undelete.AbortOpen:
 		return end, nil
 	}
 	return "", exit.UsageError(fmt.Sprintf("invalid --transactions %q: must be commit or abort", flag))
@@ -109,24 +110,24 @@ func transactionEnd(flag string) (admin.TransactionEnd, error) {
 
 // confirmReplace reports whether the topic that --replace deletes can be restored, and asks for confirmation. A dry run finds the topic's name, because
 // the argument may be a topic ID.
-func confirmReplace(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, how admin.Restoration) error {
+func confirmReplace(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, how undelete.Restoration) error {
 	how.DryRun = true
-	deleted, err := access.RestoreTopic(cmd.Context(), nameOrID, how)
+	deleted, err := undelete.RestoreTopic(cmd.Context(), access, nameOrID, how)
 	if err != nil {
 		return err
 	}
-	return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
+	return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 		name := cmp.Or(how.As, deleted.Name)
-		reportRestorable(ctx, cmd, t, []string{name})
+		reportRestorable(ctx, cmd, c, []string{name})
 		return cli.ConfirmOnCluster(ctx, cmd, c, "Delete the current topic "+name+" and replace it with the restored one")
 	})
 }
 
 // reportRestorable reports whether topics that are about to be deleted can be restored afterwards. Topics with the same
 // forecast share a line.
-func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, names []string) {
-	var distinct []admin.RestoreForecast
-	topics, forecasts := map[admin.RestoreForecast][]string{}, t.ForecastRestore(ctx, names)
+func reportRestorable(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
+	var distinct []undelete.RestoreForecast
+	topics, forecasts := map[undelete.RestoreForecast][]string{}, undelete.ForecastRestore(ctx, c, names)
 	for _, name := range names {
 		if f, exists := forecasts[name]; exists {
 			if topics[f] == nil {
@@ -136,7 +137,7 @@ func reportRestorable(ctx context.Context, cmd *cobra.Command, t *admin.Topics, 
 		}
 	}
 	for _, f := range distinct {
-		if list := strings.Join(topics[f], ", "); f.Restorable == admin.FullyRestorable {
+		if list := strings.Join(topics[f], ", "); f.Restorable == undelete.FullyRestorable {
 			output.Fprintf(cmd.ErrOrStderr(), "note: %s %s: `kvorum topic restore` restores a topic, `kvorum topic purge` frees its disk space\n", list, f)
 		} else {
 			output.Fprintf(cmd.ErrOrStderr(), "warning: %s %s\n", list, f)
@@ -170,7 +171,7 @@ func purgeCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func purge(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, nameOrID string, dryRun bool) error {
-	t, err := access.PlanPurge(cmd.Context(), nameOrID)
+	t, err := undelete.PlanPurge(cmd.Context(), access, nameOrID)
 	if err != nil {
 		return err
 	}
@@ -184,7 +185,7 @@ func purge(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, 
 	}
 	if !dryRun {
 		// The ID selects the topic that was confirmed, even if another topic with its name has been deleted since.
-		if _, err := access.PurgeTopic(cmd.Context(), t.ID.String()); err != nil {
+		if _, err := undelete.PurgeTopic(cmd.Context(), access, t.ID.String()); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -15,7 +17,7 @@ import (
 const tieringConfig = "remote.storage.enable"
 
 // tieringTables returns a table of the tiers of all tiered partitions, and a table of their errors.
-func tieringTables(topics []admin.Topic) (tiers, failures [][]string) {
+func tieringTables(topics []topics.Topic) (tiers, failures [][]string) {
 	tiers = [][]string{{"TOPIC", "PARTITION", "LOCAL-START", "REMOTE-END", "LOCAL-SIZE", "REMOTE-SIZE", "UPLOAD-LAG"}}
 	failures = [][]string{{"TOPIC", "PARTITION", "REMOTE-STORAGE-ERROR"}}
 	for _, topic := range topics {
@@ -46,7 +48,7 @@ func size(n *int64) string {
 }
 
 // warnOfStall explains why a consumer receives no records from a partition.
-func warnOfStall(w io.Writer, s admin.Stall) {
+func warnOfStall(w io.Writer, s records.Stall) {
 	where := output.PartitionName(s.Topic, s.Partition)
 	if s.Offset >= 0 {
 		where += " at offset " + output.Decimal(s.Offset)
@@ -59,7 +61,7 @@ func warnOfStall(w io.Writer, s admin.Stall) {
 // no effect. tiered is called only if values has such a limit and does not specify remote.storage.enable.
 func warnOfUnusedLocalRetention(w io.Writer, values map[string]string, tiered func() bool) {
 	if _, set := values[tieringConfig]; set {
-		tiered = (&admin.Topic{Configs: values}).Tiered
+		tiered = (&topics.Topic{Configs: values}).Tiered
 	}
 	for _, key := range []string{"local.retention.ms", "local.retention.bytes"} {
 		if value, set := values[key]; set && value != "-2" && !tiered() {
@@ -69,17 +71,17 @@ func warnOfUnusedLocalRetention(w io.Writer, values map[string]string, tiered fu
 }
 
 // discardedByDisabling reports whether a config change disables tiered storage, and describes the offsets that each partition would lose.
-func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, values map[string]string, remove []string) (discarded []string, disables bool) {
-	if _, set := values[tieringConfig]; !set && !slices.Contains(remove, tieringConfig) || (&admin.Topic{Configs: values}).Tiered() {
+func discardedByDisabling(ctx context.Context, c *admin.Cluster, name string, values map[string]string, remove []string) (discarded []string, disables bool) {
+	if _, set := values[tieringConfig]; !set && !slices.Contains(remove, tieringConfig) || (&topics.Topic{Configs: values}).Tiered() {
 		return nil, false
 	}
-	topics, _ := t.Describe(ctx, []string{name}) // The change itself reports any error.
-	if len(topics) == 0 || !topics[0].Tiered() {
+	described, _ := topics.Describe(ctx, c, []string{name}) // The change itself reports any error.
+	if len(described) == 0 || !described[0].Tiered() {
 		return nil, false
 	}
-	t.Offsets(ctx, topics)
-	t.Tiers(ctx, topics)
-	for _, p := range topics[0].Partitions {
+	topics.Offsets(ctx, c, described)
+	topics.Tiers(ctx, c, described)
+	for _, p := range described[0].Partitions {
 		switch partition := output.PartitionName(name, p.ID); {
 		case p.Start == nil || p.Tiering == nil || p.Tiering.LocalStart == nil:
 			discarded = append(discarded, "the records of "+partition+" that are not on its leader's disk")
@@ -91,10 +93,10 @@ func discardedByDisabling(ctx context.Context, t *admin.Topics, name string, val
 }
 
 // remainsTiered reports whether a topic is tiered after the removal of configs. It returns true if in doubt, so that no wrong warning is printed.
-func remainsTiered(ctx context.Context, t *admin.Topics, name string, removed []string) bool {
+func remainsTiered(ctx context.Context, c *admin.Cluster, name string, removed []string) bool {
 	if slices.Contains(removed, tieringConfig) {
 		return false
 	}
-	topics, _ := t.Describe(ctx, []string{name})
+	topics, _ := topics.Describe(ctx, c, []string{name})
 	return len(topics) == 0 || topics[0].Tiered()
 }

@@ -14,6 +14,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/mirrors"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configs"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -52,12 +53,12 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			warnOfUnusedLocalRetention(cmd.ErrOrStderr(), values, func() bool { return false })
-			var topics []admin.NewTopic
+			var selected []topics.NewTopic
 			for _, name := range names {
-				topics = append(topics, admin.NewTopic{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: values})
+				selected = append(selected, topics.NewTopic{Name: name, Partitions: partitions, ReplicationFactor: replicas, Configs: values})
 			}
-			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
-				err := t.Create(ctx, topics, dryRun)
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				err := topics.Create(ctx, c, selected, dryRun)
 				if ifNotExists {
 					names, err = output.SkipFailures(cmd, names, err, kerr.TopicAlreadyExists, "already exists")
 				}
@@ -85,8 +86,8 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.WithTopics(cmd, func(ctx context.Context, t *admin.Topics) error {
-				topics, err := t.List(ctx, internal || len(names) > 0)
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				topics, err := topics.List(ctx, c, internal || len(names) > 0)
 				if err != nil {
 					return err
 				}
@@ -129,22 +130,22 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"For a read-only mirror topic, also show its mirror. This needs DESCRIBE on the cluster.\n\n" + patternHelp,
 		Example: "  kvorum topic describe orders\n  kvorum topic describe orders payments -o json\n  kvorum topic describe 'orders-*'",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-				names, _, missing := expandExisting(ctx, cmd, t, args, regex, ifExists)
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				names, _, missing := expandExisting(ctx, cmd, c, args, regex, ifExists)
 				if len(names) == 0 && missing == nil {
-					return out.PrintTables(cmd, []admin.Topic{})
+					return out.PrintTables(cmd, []topics.Topic{})
 				} else if len(names) == 0 {
 					return missing
 				}
-				topics, failed := describeAllowed(ctx, t, names)
-				if len(topics) == 0 {
+				selected, failed := describeAllowed(ctx, c, names)
+				if len(selected) == 0 {
 					return failed
 				}
-				t.Offsets(ctx, topics)
-				t.Tiers(ctx, topics)
-				tiers, tierErrors := tieringTables(topics)
-				described, mirrored := withMirrors(topics, mirrors.ReadOnlyTopics(ctx, c))
-				return errors.Join(out.PrintTables(cmd, described, partitionTable(topics), mirrored, tiers, tierErrors, configTable(topics)), missing, failed)
+				topics.Offsets(ctx, c, selected)
+				topics.Tiers(ctx, c, selected)
+				tiers, tierErrors := tieringTables(selected)
+				described, mirrored := withMirrors(selected, mirrors.ReadOnlyTopics(ctx, c))
+				return errors.Join(out.PrintTables(cmd, described, partitionTable(selected), mirrored, tiers, tierErrors, configTable(selected)), missing, failed)
 			})
 		},
 	}
@@ -154,7 +155,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	return cli.Declare(cli.ReadOnly, cmd)
 }
 
-func partitionTable(topics []admin.Topic) [][]string {
+func partitionTable(topics []topics.Topic) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "OFFLINE", "START", "END"}}
 	for _, topic := range topics {
 		for _, p := range topic.Partitions {
@@ -166,7 +167,7 @@ func partitionTable(topics []admin.Topic) [][]string {
 	return rows
 }
 
-func configTable(topics []admin.Topic) [][]string {
+func configTable(topics []topics.Topic) [][]string {
 	rows := [][]string{{"TOPIC", "CONFIG", "VALUE"}}
 	for _, topic := range topics {
 		for _, key := range slices.Sorted(maps.Keys(topic.Configs)) {
@@ -185,24 +186,24 @@ func addPartitionsCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"partitions, so the new records of a key can be consumed before its old records.",
 		Example: "  kvorum topic add-partitions orders --total 24 --dry-run\n  kvorum topic add-partitions orders --total 24",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-				if names, err := skipMissing(ctx, cmd, t, names, ifExists); len(names) == 0 {
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				if names, err := skipMissing(ctx, cmd, c, names, ifExists); len(names) == 0 {
 					return err
 				}
 				if cli.Prompts(cmd) { // Check the preconditions before asking.
-					if err := t.AddPartitions(ctx, names[0], total, true); err != nil {
+					if err := topics.AddPartitions(ctx, c, names[0], total, true); err != nil {
 						return err
 					}
 				}
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, fmt.Sprintf("Permanently increase topic %s to %d partitions", names[0], total)); err != nil {
 					return err
 				}
-				if err := t.AddPartitions(ctx, names[0], total, dryRun); err != nil {
+				if err := topics.AddPartitions(ctx, c, names[0], total, dryRun); err != nil {
 					return err
 				}
 				would := fmt.Sprintf("increase to %d partitions", total)
 				if dryRun && !output.Structured(cmd) {
-					topics, err := t.Describe(ctx, names)
+					topics, err := topics.Describe(ctx, c, names)
 					if err != nil {
 						return err
 					}

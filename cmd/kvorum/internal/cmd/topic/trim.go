@@ -13,6 +13,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
+	"kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -35,17 +39,17 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"  kvorum topic trim orders --offset @-7d -o json\n" +
 			"  kvorum topic trim orders --offset end",
 		RunE: func(cmd *cobra.Command, names []string) error {
-			at, err := admin.ParseOffsetAt(before, time.Now())
+			at, err := offsets.ParsePosition(before, time.Now())
 			if err != nil {
 				return exit.UsageError("--offset: " + err.Error())
 			}
-			return flags.WithClusterAndTopics(cmd, func(ctx context.Context, c *admin.Cluster, t *admin.Topics) error {
-				plan, err := c.PlanTrim(ctx, names[0], partitions, at)
+			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
+				plan, err := records.PlanTrim(ctx, c, names[0], partitions, at)
 				if err == nil {
 					err = checkNotTimestamp(before, plan)
 				}
 				if err == nil && (dryRun || cli.Prompts(cmd)) {
-					err = checkTrimmable(ctx, t, names[0])
+					err = checkTrimmable(ctx, c, names[0])
 				}
 				if err != nil {
 					return err
@@ -54,13 +58,13 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 					return err
 				}
 				removed := "DELETED"
-				failed := admin.Failures{}
+				failed := failure.Failures{}
 				if dryRun {
 					removed = "WOULD DELETE"
-				} else if err = c.Trim(ctx, plan); err != nil && !errors.As(err, &failed) {
+				} else if err = records.Trim(ctx, c, plan); err != nil && !errors.As(err, &failed) {
 					return err
 				}
-				plan = slices.DeleteFunc(plan, func(t admin.Trimmed) bool { return failed[output.PartitionName(t.Topic, t.Partition)] != nil })
+				plan = slices.DeleteFunc(plan, func(t records.Trimmed) bool { return failed[output.PartitionName(t.Topic, t.Partition)] != nil })
 				return errors.Join(out.Print(cmd, plan, trimTable(plan, removed)), err)
 			})
 		},
@@ -76,10 +80,10 @@ func trimCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 // checkNotTimestamp rejects a timestamp whose @ was forgotten. As an offset it is beyond the end, so it would delete all records. A round number or
 // the largest 32-bit integer is more likely to mean exactly that.
-func checkNotTimestamp(offset string, plan []admin.Trimmed) error {
+func checkNotTimestamp(offset string, plan []records.Trimmed) error {
 	n, err := strconv.ParseInt(offset, 10, 64)
 	if err != nil || len(strings.TrimRight(offset, "0")) == 1 || n == math.MaxInt32 ||
-		slices.ContainsFunc(plan, func(t admin.Trimmed) bool { return n <= t.End }) {
+		slices.ContainsFunc(plan, func(t records.Trimmed) bool { return n <= t.End }) {
 		return nil
 	}
 	for unit := time.Second; unit > 0; unit /= 1000 {
@@ -92,8 +96,8 @@ func checkNotTimestamp(offset string, plan []admin.Trimmed) error {
 }
 
 // checkTrimmable returns an error if the brokers would reject trimming a topic. DeleteRecords has no validate-only mode.
-func checkTrimmable(ctx context.Context, t *admin.Topics, name string) error {
-	all, _ := t.Configs(ctx, name) // A principal may be allowed to trim a topic but not to describe its configs.
+func checkTrimmable(ctx context.Context, c *admin.Cluster, name string) error {
+	all, _ := topics.Configs(ctx, c, name) // A principal may be allowed to trim a topic but not to describe its configs.
 	for _, f := range all {
 		if f.Key == "cleanup.policy" && strings.TrimSpace(f.Value) == "compact" {
 			return fmt.Errorf("topic %s cannot be trimmed, because its cleanup.policy does not include delete: produce tombstones instead", name)
@@ -102,7 +106,7 @@ func checkTrimmable(ctx context.Context, t *admin.Topics, name string) error {
 	return nil
 }
 
-func trimTable(plan []admin.Trimmed, removed string) [][]string {
+func trimTable(plan []records.Trimmed, removed string) [][]string {
 	rows := [][]string{{"TOPIC", "PARTITION", "START", "NEW START", "END", removed}}
 	for _, t := range plan {
 		rows = append(rows, []string{t.Topic, strconv.Itoa(int(t.Partition)), output.Decimal(t.Start), output.Decimal(t.NewStart),

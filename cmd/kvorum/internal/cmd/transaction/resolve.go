@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -54,7 +55,7 @@ func resolveCommand(flags *connect.BrokerFlags) *cobra.Command {
 // resolve is ResolveTransactions with a confirmation. With --all, it resolves only the transactional IDs that the prompt named.
 func resolve(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryRun, commit bool, ids []string) (_ []string, err error) {
 	if len(ids) == 0 && cli.Prompts(cmd) {
-		if ids, err = c.ResolveTransactions(ctx, true, commit); err != nil || len(ids) == 0 {
+		if ids, err = transactions.Resolve(ctx, c, true, commit); err != nil || len(ids) == 0 {
 			return nil, err
 		}
 	}
@@ -65,5 +66,5 @@ func resolve(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, dryRun, 
 	if err := cli.ConfirmOnCluster(ctx, cmd, c, verb+" the last transaction of "+cli.Named("transactional ID", ids)); err != nil {
 		return nil, err
 	}
-	return c.ResolveTransactions(ctx, dryRun, commit, ids...)
+	return transactions.Resolve(ctx, c, dryRun, commit, ids...)
 }

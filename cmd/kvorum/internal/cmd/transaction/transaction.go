@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -42,7 +43,7 @@ func listCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				listed, err := c.ListTransactions(ctx, states...)
+				listed, err := transactions.List(ctx, c, states...)
 				if listed == nil {
 					return err
 				}
@@ -68,7 +69,7 @@ func describeCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum transaction describe payments\n  kvorum transaction describe payments -o json",
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				described, failed := c.DescribeTransactions(ctx, ids...)
+				described, failed := transactions.Describe(ctx, c, ids...)
 				if len(described) == 0 {
 					return failed
 				}
@@ -101,7 +102,7 @@ func findHangingCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Example: "  kvorum transaction find-hanging\n  kvorum transaction find-hanging orders -o json",
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				found, failed := c.HangingTransactions(ctx, topics...)
+				found, failed := transactions.FindHanging(ctx, c, topics...)
 				if len(found) == 0 && failed != nil {
 					return failed
 				}
@@ -147,17 +148,17 @@ func abortCommand(flags *connect.BrokerFlags) *cobra.Command {
 					if err := cli.ConfirmOnCluster(ctx, cmd, c, "Abort the open transactions of "+cli.Named("transactional ID", ids)); err != nil {
 						return err
 					}
-					return output.ReportEach(cmd, dryRun, "abort", "aborted", ids, c.AbortTransactions(ctx, dryRun, ids...))
+					return output.ReportEach(cmd, dryRun, "abort", "aborted", ids, transactions.Abort(ctx, c, dryRun, ids...))
 				}
 				name := fmt.Sprintf("%s at offset %d", output.PartitionName(topic, partition), start)
-				t, err := c.HangingAt(ctx, topic, partition, start)
+				t, err := transactions.HangingAt(ctx, c, topic, partition, start)
 				if err == nil && cli.Prompts(cmd) {
 					if err = cli.ConfirmOnCluster(ctx, cmd, c, "Abort the hanging transaction in "+name); err == nil {
-						t, err = c.HangingAt(ctx, topic, partition, start) // The transaction may have ended during the prompt.
+						t, err = transactions.HangingAt(ctx, c, topic, partition, start) // The transaction may have ended during the prompt.
 					}
 				}
 				if err == nil && !dryRun {
-					err = c.AbortHanging(ctx, t)
+					err = transactions.AbortHanging(ctx, c, t)
 				}
 				if err != nil {
 					return err

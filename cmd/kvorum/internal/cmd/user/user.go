@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/env"
@@ -112,7 +114,7 @@ func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 		connect.WarnUnlessMayAlter(ctx, cmd, c)
 		return output.ReportResult(cmd, true, would, done, []string{user})
 	}
-	if err := c.SetPassword(ctx, user, password, n.mechanisms, n.iterations); err != nil {
+	if err := security.SetPassword(ctx, c, user, password, n.mechanisms, n.iterations); err != nil {
 		return err
 	}
 	if err := output.ReportResult(cmd, false, would, done, []string{user}); err != nil {
@@ -148,7 +150,7 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				users, err := c.Users(ctx, user)
+				users, err := security.Users(ctx, c, user)
 				if err != nil {
 					return err
 				}
@@ -177,7 +179,7 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 				return err
 			}
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-				users, err := c.Users(ctx, names[0])
+				users, err := security.Users(ctx, c, names[0])
 				if err != nil {
 					return err
 				}
@@ -239,7 +241,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				} else if err := confirmDelete(ctx, cmd, c, names); err != nil {
 					return err
 				}
-				failed := admin.Failures{}
+				failed := failure.Failures{}
 				for _, name := range names {
 					if err := deleteUser(ctx, c, name, dryRun); err != nil {
 						failed[name] = err
@@ -276,20 +278,20 @@ func confirmDelete(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, na
 
 func deleteUser(ctx context.Context, c *admin.Cluster, name string, dryRun bool) error {
 	if !dryRun {
-		return c.DeleteUser(ctx, name)
+		return security.DeleteUser(ctx, c, name)
 	}
 	_, err := existingUsers(ctx, c, name)
 	return err
 }
 
 // existingUsers returns the named users, or all users if there are no names. A user that does not exist is an error.
-func existingUsers(ctx context.Context, c *admin.Cluster, names ...string) ([]admin.User, error) {
-	users, err := c.Users(ctx, names...)
+func existingUsers(ctx context.Context, c *admin.Cluster, names ...string) ([]security.User, error) {
+	users, err := security.Users(ctx, c, names...)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
-		if !slices.ContainsFunc(users, func(u admin.User) bool { return u.Name == name }) {
+		if !slices.ContainsFunc(users, func(u security.User) bool { return u.Name == name }) {
 			return nil, fmt.Errorf("user %s not found: list the users with `kvorum user list`", name)
 		}
 	}
@@ -300,7 +302,7 @@ func existingUsers(ctx context.Context, c *admin.Cluster, names ...string) ([]ad
 func warnOfLeftoverACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
 	for _, name := range names {
 		principal := "User:" + name
-		entries, err := c.ACLs(ctx, admin.ACL{Principal: principal}) // fails if the cluster has no authorizer
+		entries, err := security.ACLs(ctx, c, security.ACL{Principal: principal}) // fails if the cluster has no authorizer
 		if err == nil && len(entries) > 0 {
 			output.Fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
 				principal, output.ShellQuote(principal), output.ShellQuote(principal))

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cmd/acl"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -85,11 +85,11 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 		return exit.UsageError("You must specify one of: --allow-principal, --deny-principal when trying to add ACLs.")
 	}
 	for _, r := range wanted {
-		existing, err := t.Cluster.ACLs(ctx, admin.ACL{ACLResource: r.ACLResource})
+		existing, err := security.ACLs(ctx, t.Cluster, security.ACL{ACLResource: r.ACLResource})
 		if err != nil {
 			return err
 		}
-		fresh := slices.DeleteFunc(r.entries, func(a admin.ACL) bool {
+		fresh := slices.DeleteFunc(r.entries, func(a security.ACL) bool {
 			if !slices.Contains(existing, a) {
 				return false
 			}
@@ -100,7 +100,7 @@ func (t *aclsTool) runAdd(ctx context.Context) error {
 			continue
 		}
 		output.Fprintf(t.Out, "Adding ACLs for resource `%s`: \n %s\n\n", javaPattern(r.ACLResource), javaACLs(fresh))
-		if err := t.Cluster.CreateACLs(ctx, fresh); err != nil {
+		if err := security.CreateACLs(ctx, t.Cluster, fresh); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 			javaPattern(r.ACLResource))
 		if len(r.entries) == 0 {
 			question = output.Preformat("Are you sure you want to delete all ACLs for resource filter `%s`? (y/n)", javaPattern(r.ACLResource))
-			r.entries = []admin.ACL{{ACLResource: r.ACLResource}}
+			r.entries = []security.ACL{{ACLResource: r.ACLResource}}
 		}
 		if !t.force {
 			output.Fprintln(t.Out, question)
@@ -129,7 +129,7 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 		if r.Name == "" {
 			continue // No resource has that name, but as a filter it would match every name.
 		}
-		if _, err := t.Cluster.DeleteACLs(ctx, r.entries); err != nil {
+		if _, err := security.DeleteACLs(ctx, t.Cluster, r.entries); err != nil {
 			return err
 		}
 	}
@@ -139,11 +139,11 @@ func (t *aclsTool) runRemove(ctx context.Context, stdin io.Reader) error {
 func (t *aclsTool) runList(ctx context.Context) error {
 	filters := t.resources()
 	if len(filters) == 0 {
-		filters = []admin.ACLResource{{}}
+		filters = []security.ACLResource{{}}
 	}
-	var found []admin.ACL
+	var found []security.ACL
 	for _, f := range filters {
-		entries, err := t.Cluster.ACLs(ctx, admin.ACL{ACLResource: f})
+		entries, err := security.ACLs(ctx, t.Cluster, security.ACL{ACLResource: f})
 		if err != nil {
 			return err
 		}
@@ -159,29 +159,29 @@ func (t *aclsTool) runList(ctx context.Context) error {
 			return err
 		}
 		output.Fprintf(t.Out, "ACLs for principal `%s`\n", p)
-		t.print(slices.DeleteFunc(slices.Clone(found), func(a admin.ACL) bool { return a.Principal != p }))
+		t.print(slices.DeleteFunc(slices.Clone(found), func(a security.ACL) bool { return a.Principal != p }))
 	}
 	return nil
 }
 
 // print prints ACLs grouped by resource.
-func (t *aclsTool) print(entries []admin.ACL) {
+func (t *aclsTool) print(entries []security.ACL) {
 	for _, r := range acl.ResourcesOf(entries) {
-		of := slices.DeleteFunc(slices.Clone(entries), func(a admin.ACL) bool { return a.ACLResource != r })
+		of := slices.DeleteFunc(slices.Clone(entries), func(a security.ACL) bool { return a.ACLResource != r })
 		output.Fprintf(t.Out, "Current ACLs for resource `%s`: \n %s\n\n", javaPattern(r), javaACLs(of))
 	}
 }
 
 // javaPattern, javaACL and javaACLs format resources and ACLs as the Java classes do.
-func javaPattern(r admin.ACLResource) string {
+func javaPattern(r security.ACLResource) string {
 	return fmt.Sprintf("ResourcePattern(resourceType=%s, name=%s, patternType=%s)", r.Type, r.Name, r.Pattern)
 }
 
-func javaACL(a admin.ACL) string {
+func javaACL(a security.ACL) string {
 	return fmt.Sprintf("(principal=%s, host=%s, operation=%s, permissionType=%s)", a.Principal, a.Host, a.Operation, a.Permission)
 }
 
-func javaACLs(entries []admin.ACL) output.Preformatted {
+func javaACLs(entries []security.ACL) output.Preformatted {
 	lines := make([]string, len(entries))
 	for i, a := range entries {
 		lines[i] = "\t" + printable.Escape(javaACL(a))

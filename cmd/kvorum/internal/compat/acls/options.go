@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/internal/kafka"
@@ -79,11 +79,11 @@ func checkACLOptions(given func(string) bool) error {
 }
 
 // resources returns the resources that the options specify.
-func (w *aclOptions) resources() []admin.ACLResource {
-	var found []admin.ACLResource
+func (w *aclOptions) resources() []security.ACLResource {
+	var found []security.ACLResource
 	add := func(kind kmsg.ACLResourceType, names []string) {
 		for _, name := range names {
-			r := admin.ACLResource{Type: kind, Name: strings.TrimSpace(name), Pattern: w.kind}
+			r := security.ACLResource{Type: kind, Name: strings.TrimSpace(name), Pattern: w.kind}
 			if !slices.Contains(found, r) {
 				found = append(found, r)
 			}
@@ -102,8 +102,8 @@ func (w *aclOptions) resources() []admin.ACLResource {
 
 // resourceACLs is a resource with the ACLs to add or remove.
 type resourceACLs struct {
-	admin.ACLResource
-	entries []admin.ACL
+	security.ACLResource
+	entries []security.ACL
 }
 
 // wanted returns the ACLs that the options specify, grouped by resource. A resource has no ACLs if the options specify no principal.
@@ -119,7 +119,7 @@ func (w *aclOptions) wanted() ([]resourceACLs, error) {
 		if len(operations) == 0 {
 			continue // --producer and --consumer do not apply to this resource type
 		}
-		known := admin.ACLOperations(r.Type)
+		known := security.ACLOperations(r.Type)
 		if slices.ContainsFunc(operations, func(o kmsg.ACLOperation) bool { return !slices.Contains(known, o) }) {
 			return nil, exit.UsageError(fmt.Sprintf("ResourceType %s only supports operations %s", r.Type, strings.ReplaceAll(fmt.Sprint(known), " ", ", ")))
 		}
@@ -163,8 +163,8 @@ func (w *aclOptions) on(kind kmsg.ACLResourceType) []kmsg.ACLOperation {
 }
 
 // entries returns one ACL for each combination of principal, operation and host.
-func (w *aclOptions) entries(r admin.ACLResource, operations []kmsg.ACLOperation) ([]admin.ACL, error) {
-	var all []admin.ACL
+func (w *aclOptions) entries(r security.ACLResource, operations []kmsg.ACLOperation) ([]security.ACL, error) {
+	var all []security.ACL
 	for _, side := range []struct {
 		permission        kmsg.ACLPermissionType
 		principals, hosts []string
@@ -179,7 +179,7 @@ func (w *aclOptions) entries(r admin.ACLResource, operations []kmsg.ACLOperation
 			}
 			for _, o := range operations {
 				for _, host := range side.hosts {
-					a := admin.ACL{ACLResource: r, Principal: p, Host: strings.TrimSpace(host), Operation: o, Permission: side.permission}
+					a := security.ACL{ACLResource: r, Principal: p, Host: strings.TrimSpace(host), Operation: o, Permission: side.permission}
 					if !slices.Contains(all, a) {
 						all = append(all, a)
 					}

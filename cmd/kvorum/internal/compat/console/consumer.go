@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -34,7 +34,7 @@ type consumerTool struct {
 	beginning, skip                          bool
 	printed                                  int64
 	log                                      io.Writer
-	positions                                admin.Positions
+	positions                                records.Positions
 }
 
 // ConsumerCommand returns the `kvorum compat kafka-console-consumer` command.
@@ -138,7 +138,7 @@ func (t *consumerTool) read(ctx context.Context, consumer *kgo.Client, show func
 		if err := t.damage(ctx, consumer, fetches); err != nil {
 			return err
 		}
-		admin.Pause(ctx, fetches)
+		records.Pause(ctx, fetches)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/features"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/env"
@@ -44,7 +44,7 @@ func Command() *cobra.Command {
 	cli.AddVersionFlag(cmd, tool.Version)
 	cmd.SetFlagErrorFunc(tool.FlagError(name, "kvorum cluster features"))
 	describe := t.command("describe", "Describe feature levels", t.describe)
-	describe.Flags().Int32Var(&t.node, "node-id", admin.AnyNode, "ID of the node to query")
+	describe.Flags().Int32Var(&t.node, "node-id", features.AnyNode, "ID of the node to query")
 	upgrade, downgrade := t.change("upgrade", "Raise feature levels"), t.change("downgrade", "Lower feature levels")
 	disable := t.change("disable", "Disable features")
 	mapping := t.command("version-mapping", "Print the default feature levels of a release", t.versionMapping)
@@ -88,11 +88,11 @@ func (t *featuresTool) describe(ctx context.Context, cmd *cobra.Command) error {
 	if cmd.Flags().Changed("node-id") && t.node < 0 {
 		return apacheError("Invalid node id %d: must be non-negative.", t.node)
 	}
-	address, err := access.NodeAddress(ctx, t.to.Controller != "", t.node)
+	address, err := features.NodeAddress(ctx, access, t.to.Controller != "", t.node)
 	if err != nil {
 		return err
 	}
-	resp, err := access.Versions(ctx, address)
+	resp, err := features.Versions(ctx, access, address)
 	if err != nil {
 		return err
 	}
@@ -139,11 +139,11 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		who := admin.AnyNode // any broker forwards the request to the controller
+		who := features.AnyNode // any broker forwards the request to the controller
 		if t.to.Controller != "" {
-			who = admin.ActiveController
+			who = features.ActiveController
 		}
-		address, err := access.NodeAddress(ctx, t.to.Controller != "", who)
+		address, err := features.NodeAddress(ctx, access, t.to.Controller != "", who)
 		if err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 			u.Feature, u.MaxVersionLevel, u.UpgradeType, u.AllowDowngrade = feature, levels[feature], int8(t.direction(name)), name != "upgrade"
 			req.FeatureUpdates = append(req.FeatureUpdates, u)
 		}
-		resp, err := access.UpdateFeatures(ctx, address, req)
+		resp, err := features.Update(ctx, access, address, req)
 		if err != nil {
 			return err
 		}
@@ -164,14 +164,14 @@ func (t *featuresTool) change(name, short string) *cobra.Command {
 	return cmd
 }
 
-func (t *featuresTool) direction(name string) admin.Direction {
+func (t *featuresTool) direction(name string) features.Direction {
 	switch {
 	case name == "upgrade":
-		return admin.Raise
+		return features.Raise
 	case t.unsafe:
-		return admin.LowerWithLoss
+		return features.LowerWithLoss
 	}
-	return admin.Lower
+	return features.Lower
 }
 
 // levels returns the requested level of each feature.
@@ -249,7 +249,7 @@ func javaRelease(text string) (image.MetadataVersion, error) {
 
 // report prints one line per feature. The update is atomic, so all features have the same result.
 func (t *featuresTool) report(cmd *cobra.Command, name string, levels map[string]int16, resp *kmsg.UpdateFeaturesResponse) error {
-	rejected := admin.FeaturesRefused(resp)
+	rejected := features.Rejected(resp)
 	for _, feature := range slices.Sorted(maps.Keys(levels)) {
 		target := fmt.Sprintf("%s %s to %d", name, feature, levels[feature])
 		done := fmt.Sprintf("%sd to %d.", name, levels[feature])

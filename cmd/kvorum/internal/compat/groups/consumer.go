@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/admin/kafkatools"
 	"kvorum/broker/coordinator/group/core/consumer"
 	"kvorum/cmd/kvorum/internal/cmd/group"
@@ -195,8 +196,8 @@ func (t *groupsTool) listed(ctx context.Context, states []string) ([]kmsg.ListGr
 }
 
 func (t *groupsTool) runDelete(ctx context.Context) error {
-	err := t.Cluster.DeleteGroups(ctx, t.groups...)
-	rejected, byGroup := errors.AsType[admin.Failures](err)
+	err := groups.Delete(ctx, t.Cluster, t.groups...)
+	rejected, byGroup := errors.AsType[failure.Failures](err)
 	if err != nil && !byGroup {
 		return err
 	}

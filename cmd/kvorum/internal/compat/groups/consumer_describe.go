@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/output"
@@ -96,7 +96,7 @@ func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup
 	all.Merge(d.AssignedPartitions())
 	var ends kadm.ListedOffsets
 	if len(all) > 0 {
-		if ends, err = admin.Answered(t.Admin.ListEndOffsets(ctx, all.Topics()...)); err != nil {
+		if ends, err = groups.Answered(t.Admin.ListEndOffsets(ctx, all.Topics()...)); err != nil {
 			return shownGroup{}, err
 		}
 	}

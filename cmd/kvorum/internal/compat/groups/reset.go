@@ -13,8 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/admin/kafkatools"
+	"kvorum/admin/offsets"
 	"kvorum/cmd/kvorum/internal/cmd/group"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -86,7 +87,7 @@ func (t *groupsTool) runReset(ctx context.Context, cmd *cobra.Command) error {
 	return t.printNewOffsets(rows)
 }
 
-func newOffsetRows(group string, plan []admin.Seek) (rows [][]string) {
+func newOffsetRows(group string, plan []groups.Seek) (rows [][]string) {
 	for _, s := range plan {
 		rows = append(rows, []string{group, s.Topic, strconv.Itoa(int(s.Partition)), output.Decimal(s.New)})
 	}
@@ -120,7 +121,7 @@ func csvField(text string) string {
 	return text
 }
 
-func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) ([]admin.Seek, error) {
+func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group string) ([]groups.Seek, error) {
 	described, err := t.described(ctx, []string{group})
 	if err != nil {
 		return nil, err
@@ -143,7 +144,7 @@ func (t *groupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, group s
 }
 
 // newOffsets returns the group's new offsets.
-func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) (plan []admin.Seek, err error) {
+func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID string, committed kadm.OffsetResponses) (plan []groups.Seek, err error) {
 	var listed map[string]map[int32]int64
 	if t.reset.fromFile != "" {
 		if listed, err = group.ReadOffsets(t.reset.fromFile, groupID); err != nil {
@@ -158,9 +159,9 @@ func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID
 	if err != nil {
 		return nil, err
 	}
-	positions := map[string]map[int32]admin.OffsetAt{}
+	positions := map[string]map[int32]offsets.Position{}
 	for _, topic := range partitions.Sorted() {
-		positions[topic.Topic] = map[int32]admin.OffsetAt{}
+		positions[topic.Topic] = map[int32]offsets.Position{}
 		for _, p := range topic.Partitions {
 			if listed != nil {
 				at = kafkatools.AtOffset(listed[topic.Topic][p])
@@ -186,7 +187,7 @@ func (t *groupsTool) newOffsets(ctx context.Context, cmd *cobra.Command, groupID
 		if current, ok := committed.Lookup(topic, p); ok && t.reset.toCurrent {
 			offsets[topic][p] = current.At // Apache Kafka's tool keeps the offset even if it is out of range.
 		}
-		plan = append(plan, admin.Seek{Topic: topic, Partition: p, New: offsets[topic][p]})
+		plan = append(plan, groups.Seek{Topic: topic, Partition: p, New: offsets[topic][p]})
 	})
 	return plan, nil
 }
@@ -249,24 +250,24 @@ func partitionsIn(word string, topics kadm.TopicDetails) (topic string, ids []in
 }
 
 // position parses the options that select the same position in every partition. The default is the end of the partition.
-func (r *offsetsReset) position(cmd *cobra.Command) (admin.OffsetAt, error) {
+func (r *offsetsReset) position(cmd *cobra.Command) (offsets.Position, error) {
 	var at time.Time
 	var ok bool
 	switch {
 	case r.toEarliest:
-		return admin.StartOfPartition, nil
+		return offsets.StartOfPartition, nil
 	case cmd.Flags().Changed("to-offset"):
 		return kafkatools.AtOffset(r.toOffset), nil
 	case r.byDuration != "":
 		if at, ok = group.TimeBefore(time.Now(), r.byDuration); !ok {
-			return admin.OffsetAt{}, exit.UsageError("--by-duration " + r.byDuration + " is not PnDTnHnMnS")
+			return offsets.Position{}, exit.UsageError("--by-duration " + r.byDuration + " is not PnDTnHnMnS")
 		}
 	case r.toDatetime != "":
 		if at, ok = group.ParseDatetime(r.toDatetime); !ok {
-			return admin.OffsetAt{}, exit.UsageError("--to-datetime " + r.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
+			return offsets.Position{}, exit.UsageError("--to-datetime " + r.toDatetime + " is not YYYY-MM-DDThh:mm:ss.sss")
 		}
 	default:
-		return admin.EndOfPartition, nil
+		return offsets.EndOfPartition, nil
 	}
 	return kafkatools.AtTime(at), nil
 }

@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -247,8 +248,8 @@ func (t *shareGroupsTool) runDelete(ctx context.Context) error {
 			wanted = append(wanted, name)
 		}
 	}
-	err = t.Cluster.DeleteGroups(ctx, wanted...)
-	rejected, byGroup := errors.AsType[admin.Failures](err)
+	err = groups.Delete(ctx, t.Cluster, wanted...)
+	rejected, byGroup := errors.AsType[failure.Failures](err)
 	if err != nil && !byGroup {
 		return err
 	}
@@ -315,7 +316,7 @@ func (t *shareGroupsTool) runDeleteOffsets(ctx context.Context) error {
 		return exit.UsageError("--delete-offsets wants one --group, and --topic")
 	}
 	err := t.Cluster.DeleteShareOffsets(ctx, t.groups[0], t.reset.topics...)
-	failed, byTopic := errors.AsType[admin.Failures](err)
+	failed, byTopic := errors.AsType[failure.Failures](err)
 	if err != nil && !byTopic {
 		if !errors.As(err, new(*kerr.Error)) {
 			return err

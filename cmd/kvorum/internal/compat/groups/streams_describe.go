@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -126,11 +126,11 @@ func (t *streamsGroupsTool) offsetRows(ctx context.Context, g *streamsGroup) ([]
 	if err != nil {
 		return nil, err
 	}
-	starts, err := admin.Answered(t.Admin.ListStartOffsets(ctx, reads.Topics()...))
+	starts, err := groups.Answered(t.Admin.ListStartOffsets(ctx, reads.Topics()...))
 	if err != nil {
 		return nil, err
 	}
-	ends, err := admin.Answered(t.Admin.ListEndOffsets(ctx, reads.Topics()...))
+	ends, err := groups.Answered(t.Admin.ListEndOffsets(ctx, reads.Topics()...))
 	if err != nil {
 		return nil, err
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -35,7 +35,7 @@ func (t *streamsGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) er
 	return t.printNewOffsets(rows)
 }
 
-func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, name string) ([]admin.Seek, error) {
+func (t *streamsGroupsTool) resetGroup(ctx context.Context, cmd *cobra.Command, name string) ([]groups.Seek, error) {
 	g, err := t.describedGroup(ctx, name)
 	if err != nil {
 		return nil, err
@@ -168,5 +168,5 @@ func (t *streamsGroupsTool) deleteGroup(ctx context.Context, all []kmsg.ListGrou
 		}
 		internal = t.internalTopics(g)
 	}
-	return internal, t.Cluster.DeleteGroups(ctx, name)
+	return internal, groups.Delete(ctx, t.Cluster, name)
 }

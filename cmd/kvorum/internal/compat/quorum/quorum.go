@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/quorum"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -92,7 +92,7 @@ func (t *quorumTool) addController() *cobra.Command {
 }
 
 // controllerOf reads a controller's identity and endpoints from its server.properties file and metadata directory.
-func controllerOf(vars env.Vars, file string) (change *admin.VoterChange, endpoints []string, err error) {
+func controllerOf(vars env.Vars, file string) (change *quorum.VoterChange, endpoints []string, err error) {
 	cfg, err := configfile.ReadNode(vars, file)
 	if err != nil {
 		return nil, nil, err
@@ -104,7 +104,7 @@ func controllerOf(vars env.Vars, file string) (change *admin.VoterChange, endpoi
 	if err != nil {
 		return nil, nil, err
 	}
-	change = &admin.VoterChange{Add: true, ClusterID: meta.ClusterID, NodeID: meta.NodeID, DirectoryID: meta.DirectoryID}
+	change = &quorum.VoterChange{Add: true, ClusterID: meta.ClusterID, NodeID: meta.NodeID, DirectoryID: meta.DirectoryID}
 	for _, l := range cfg.Listeners {
 		host, err := node.AdvertisedHost(l)
 		if err != nil {
@@ -134,7 +134,7 @@ func (t *quorumTool) removeController() *cobra.Command {
 				//lint:ignore ST1005 the message matches Apache Kafka's
 				return fmt.Errorf("Failed to parse --controller-directory-id: %w", err)
 			}
-			gone := &admin.VoterChange{NodeID: kafka.NodeID(id), DirectoryID: parsed}
+			gone := &quorum.VoterChange{NodeID: kafka.NodeID(id), DirectoryID: parsed}
 			if unregister {
 				return t.unregister(cmd, gone, dryRun)
 			}
@@ -161,7 +161,7 @@ func (t *quorumTool) removeController() *cobra.Command {
 
 // unregister removes a voter and then unregisters the controller. The output matches the Kafka 4.4 tool, which prints one space fewer than 4.3. If
 // unregistering fails, the voter stays removed.
-func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dryRun bool) error {
+func (t *quorumTool) unregister(cmd *cobra.Command, gone *quorum.VoterChange, dryRun bool) error {
 	out, removed, unregistered := cmd.OutOrStdout(), "Removed", "Unregistered"
 	how := fmt.Sprintf("To unregister the controller from the cluster, run `kafka-cluster.sh unregister-controller --id %d`.", gone.NodeID)
 	if dryRun {
@@ -180,7 +180,7 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 		if err == nil {
 			ctx, cancel := context.WithTimeout(cmd.Context(), tool.Timeout)
 			defer cancel()
-			err = access.UnregisterController(ctx, gone.NodeID, t.Controller != "")
+			err = quorum.UnregisterController(ctx, access, gone.NodeID, t.Controller != "")
 		}
 		if err != nil {
 			//lint:ignore ST1005 the message matches Apache Kafka's
@@ -192,14 +192,14 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *admin.VoterChange, dry
 }
 
 // change sends a voter change to the quorum.
-func (t *quorumTool) change(ctx context.Context, change *admin.VoterChange) error {
+func (t *quorumTool) change(ctx context.Context, change *quorum.VoterChange) error {
 	access, err := t.Access(env.FromContext(ctx))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, tool.Timeout)
 	defer cancel()
-	return access.ChangeVoters(ctx, change, t.Controller != "")
+	return quorum.ChangeVoters(ctx, access, change, t.Controller != "")
 }
 
 func (t *quorumTool) describe(ctx context.Context, cmd *cobra.Command) error {

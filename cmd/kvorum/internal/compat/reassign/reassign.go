@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -119,7 +119,7 @@ func executionFailed(cause string) error {
 }
 
 func (t *reassignTool) runList(ctx context.Context) error {
-	moving, err := t.Cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, t.Cluster)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -226,7 +226,7 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 	if err := plan.check(); err != nil {
 		return err
 	}
-	moving, err := t.Cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, t.Cluster)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -254,7 +254,7 @@ func (t *reassignTool) runExecute(ctx context.Context, plan *reassignment) error
 
 // begin sets the throttles for a plan and starts its reassignments. It restores the previous throttles only if it is certain that no reassignment
 // starts. The controller can still apply a request after a timeout or interrupt, and the replicas would then be copied without a throttle.
-func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
+func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []reassign.Moving, now []placedPartition) error {
 	uncertain := false
 	start := func() error {
 		var errs []string
@@ -274,7 +274,7 @@ func (t *reassignTool) begin(ctx context.Context, plan *reassignment, moving []a
 	if err != nil && !uncertain {
 		cleanup, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
 		defer cancel()
-		if moving, failed := t.Cluster.Moves(cleanup); failed == nil && len(moving) == 0 {
+		if moving, failed := reassign.Moves(cleanup, t.Cluster); failed == nil && len(moving) == 0 {
 			_ = restore(cleanup) // The first error is the more useful one.
 		}
 	}
@@ -306,7 +306,7 @@ func (t *reassignTool) allKnown(ctx context.Context, plan *reassignment) error {
 }
 
 func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error {
-	moving, err := t.Cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, t.Cluster)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
@@ -318,7 +318,7 @@ func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error 
 	for _, p := range plan.sorted() {
 		name, has := p.name(), topics[p.Topic].Partitions[p.Partition].Replicas
 		switch {
-		case slices.ContainsFunc(moving, func(m admin.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition }):
+		case slices.ContainsFunc(moving, func(m reassign.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition }):
 			output.Fprintf(t.Out, "Reassignment of partition %s is still in progress.\n", name)
 		case slices.Equal(has, p.Replicas):
 			output.Fprintf(t.Out, "Reassignment of partition %s is completed.\n", name)
@@ -336,12 +336,12 @@ func (t *reassignTool) runVerify(ctx context.Context, plan *reassignment) error 
 }
 
 func (t *reassignTool) runCancel(ctx context.Context, plan *reassignment) error {
-	moving, err := t.Cluster.Moves(ctx)
+	moving, err := reassign.Moves(ctx, t.Cluster)
 	if err != nil {
 		return executionFailed(java.Exception(err, nil))
 	}
 	active := slices.DeleteFunc(plan.sorted(), func(p placedPartition) bool {
-		return !slices.ContainsFunc(moving, func(m admin.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition })
+		return !slices.ContainsFunc(moving, func(m reassign.Moving) bool { return m.Topic == p.Topic && m.Partition == p.Partition })
 	})
 	if len(active) == 0 {
 		output.Fprintln(t.Out, "None of the specified partition reassignments are active.")

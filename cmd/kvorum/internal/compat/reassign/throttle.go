@@ -6,14 +6,14 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
 // setThrottles sets the requested throttles for reassignments between brokers, including those already in progress, and for moves between log
 // directories.
-func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, moving []admin.Moving, now []placedPartition) error {
+func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, moving []reassign.Moving, now []placedPartition) error {
 	output.Fprintln(t.Out, "Warning: You must run --verify periodically, until the reassignment completes, to ensure the throttle is removed.")
 	if t.throttle >= 0 {
 		if err := t.Cluster.ReplaceThrottles(ctx, allMoves(plan, moving, now), t.throttle); err != nil {
@@ -36,16 +36,16 @@ func (t *reassignTool) setThrottles(ctx context.Context, plan *reassignment, mov
 
 // allMoves returns the planned reassignments and the reassignments in progress. A partition that is in both moves from its original replicas to the
 // planned replicas.
-func allMoves(plan *reassignment, moving []admin.Moving, now []placedPartition) []admin.Move {
-	moves := map[string]admin.Move{}
+func allMoves(plan *reassignment, moving []reassign.Moving, now []placedPartition) []reassign.Move {
+	moves := map[string]reassign.Move{}
 	for _, p := range now {
-		moves[p.name()] = admin.Move{From: p.Replicas}
+		moves[p.name()] = reassign.Move{From: p.Replicas}
 	}
 	for _, m := range moving {
 		moves[output.PartitionName(m.Topic, m.Partition)] = m.Move()
 	}
 	for _, p := range plan.partitions {
-		moves[p.name()] = admin.Move{Topic: p.Topic, Partition: p.Partition, From: moves[p.name()].From, To: p.Replicas}
+		moves[p.name()] = reassign.Move{Topic: p.Topic, Partition: p.Partition, From: moves[p.name()].From, To: p.Replicas}
 	}
 	return slices.Collect(maps.Values(moves))
 }

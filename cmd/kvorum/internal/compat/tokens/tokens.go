@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -113,11 +113,11 @@ func (t *tokensTool) runCreate(ctx context.Context) error {
 		return err
 	}
 	output.Fprintf(t.Out, "Calling create token operation with renewers :%s , max-life-time-period :%d\n", principalList(renewers), t.life)
-	req := admin.NewToken{Renewers: renewers, Life: java.Millis(t.life)}
+	req := security.NewToken{Renewers: renewers, Life: java.Millis(t.life)}
 	if len(owners) > 0 {
 		req.Owner = owners[0]
 	}
-	created, err := t.Cluster.CreateToken(ctx, req)
+	created, err := security.CreateToken(ctx, t.Cluster, req)
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 	} else {
 		output.Fprintf(t.Out, "Calling describe token operation for owners: %s\n", principalList(owners))
 	}
-	found, err := t.Cluster.Tokens(ctx, owners...)
+	found, err := security.Tokens(ctx, t.Cluster, owners...)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (t *tokensTool) runDescribe(ctx context.Context) error {
 	return nil
 }
 
-func (t *tokensTool) print(tokens ...admin.Token) {
+func (t *tokensTool) print(tokens ...security.Token) {
 	const row = "\n%-15s %-30s %-15s %-15s %-25s %-15s %-15s %-15s\n"
 	output.Fprintf(t.Out, row, "TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE")
 	for _, d := range tokens {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -33,7 +33,7 @@ type topicsTool struct {
 	configs, removed                                                       []string
 	ifExists, ifNotExists, excludeInternal                                 bool
 	underReplicated, unavailable, underMinISR, atMinISR, overrides, chosen bool
-	moving                                                                 map[string]admin.Moving // keyed by partition name
+	moving                                                                 map[string]reassign.Moving // keyed by partition name
 }
 
 // Command returns the `kvorum compat kafka-topics` command.
@@ -259,8 +259,8 @@ func (t *topicsTool) runDescribe(ctx context.Context) error {
 		}
 		slices.Sort(own[c.Name])
 	}
-	t.moving = map[string]admin.Moving{}
-	moving, _ := t.Cluster.Moves(ctx) // like the Apache Kafka tool, continue if reassignments cannot be listed
+	t.moving = map[string]reassign.Moving{}
+	moving, _ := reassign.Moves(ctx, t.Cluster) // like the Apache Kafka tool, continue if reassignments cannot be listed
 	for _, m := range moving {
 		t.moving[output.PartitionName(m.Topic, m.Partition)] = m
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/compat/tool"
@@ -104,7 +104,7 @@ func (t *transactionsTool) list(ctx context.Context, cmd *cobra.Command) error {
 }
 
 func (t *transactionsTool) describe(ctx context.Context, cmd *cobra.Command) error {
-	described, err := t.Cluster.DescribeTransactions(ctx, t.id)
+	described, err := transactions.Describe(ctx, t.Cluster, t.id)
 	if err == nil && len(described) == 0 {
 		err = kerr.TransactionalIDNotFound
 	}
@@ -191,11 +191,11 @@ func (t *transactionsTool) abort(ctx context.Context, cmd *cobra.Command) error 
 	case !given("coordinator-epoch"):
 		return toolError(cmd, "Missing required argument --coordinator-epoch")
 	}
-	hangs := admin.HangingTransaction{
+	hangs := transactions.Hanging{
 		Topic: t.topic, Partition: t.partition, StartOffset: t.start,
 		ProducerID: t.producer, ProducerEpoch: int16(t.producerEpoch), CoordinatorEpoch: t.coordinatorEpoch,
 	}
-	if err := t.Cluster.AbortHanging(ctx, hangs); err != nil {
+	if err := transactions.AbortHanging(ctx, t.Cluster, hangs); err != nil {
 		return toolFailed(cmd, fmt.Sprintf("Failed to abort transaction AbortTransactionSpec(topicPartition=%s, producerId=%d, producerEpoch=%d, "+
 			"coordinatorEpoch=%d)", partition, t.producer, t.producerEpoch, max(0, t.coordinatorEpoch)), err)
 	}
@@ -212,7 +212,7 @@ func (t *transactionsTool) findHanging(ctx context.Context, cmd *cobra.Command) 
 	case t.partition >= 0:
 		return toolError(cmd, "The --partition argument requires --topic to be provided")
 	}
-	found, err := t.Cluster.HangingTransactions(ctx, topics...)
+	found, err := transactions.FindHanging(ctx, t.Cluster, topics...)
 	if err != nil {
 		return err
 	}
