@@ -38,10 +38,10 @@ type Offset struct {
 	FoundBy   FoundBy `json:"found_by"`
 }
 
-// PlanGroup translates the committed offsets of group in c for the group name in target, which may be c itself. Commit the result with
-// groups.ResetOffsets. topics maps each topic to include to its name in target; nil means all topics under the same names.
+// PlanGroup translates the committed offsets of group in cl for the group name in the cluster to, which may be cl itself. Commit the result with
+// [groups.ResetOffsets]. topics maps each topic to include to its name in that cluster; nil means all topics under the same names.
 //
-// The target group must have no members. Topics that target lacks are reported as [failure.Failures], and the other topics are still planned.
+// The target group must have no members. Topics that the target cluster lacks are reported as [failure.Failures], and the other topics are still planned.
 func PlanGroup(ctx context.Context, cl connection.Cluster, group string, to connection.Cluster, name string, topics map[string]string) ([]Offset, error) {
 	c := conn.Of(cl)
 	target := conn.Of(to)

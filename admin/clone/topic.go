@@ -48,8 +48,8 @@ type Partition struct {
 	Copied int64 `json:"copied"`
 }
 
-// PlanTopic plans a copy of topic to the topic name in target, which may be c itself. Pass -1 for replicas to keep the replication factor of the
-// source. Call Run on the result to make the copy.
+// PlanTopic plans a copy of topic to the topic name in target, which may be cl itself. Pass -1 for replicas to keep the replication factor of the source.
+// Call Run on the result to make the copy.
 func PlanTopic(ctx context.Context, cl connection.Cluster, topic string, target connection.Cluster, name string, replicas int) (*Topic, error) {
 	c := conn.Of(cl)
 	if name == kafka.RemoteMetadataTopic {

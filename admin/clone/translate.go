@@ -12,6 +12,7 @@ import (
 	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/records"
+	"kvorum/protocol/listoffsets"
 )
 
 const (
@@ -60,7 +61,7 @@ func (t *translation) findByTime(ctx context.Context, begin map[string]map[int32
 	times := map[string]map[int32]int64{}
 	for topic, partitions := range begin {
 		for p := range partitions {
-			at := int64(rawoffsets.EarliestTimestamp)
+			at := listoffsets.Earliest
 			if m, ok := anchors[topicpart.Key{Topic: topic, Partition: p}]; ok {
 				at = max(m.record.Timestamp.UnixMilli(), 0) // negative timestamps have special meanings in ListOffsets
 			}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -10,8 +11,10 @@ import (
 
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
+	"kvorum/protocol/listoffsets"
 )
 
 // BrokerActivity is a broker with its replica counts and its recent traffic.
@@ -37,7 +40,7 @@ type TopicActivity struct {
 const maxClockSkew = time.Minute
 
 // recordCounts holds the number of recent records of each partition that could be measured.
-type recordCounts map[topicpart.Key]int64
+type recordCounts map[kafka.TopicPartition]int64
 
 // Activity returns the wanted brokers, or all registered brokers if wanted is empty, with the records written to their replicas since a time.
 //
@@ -88,67 +91,47 @@ func Activity(ctx context.Context, cl connection.Cluster, since time.Time, wante
 }
 
 // recentRequest looks up the first recent record of the partitions that have the given leader and a replica on one of the wanted brokers.
-func recentRequest(topics []kmsg.MetadataResponseTopic, leader int32, wanted map[int32]*BrokerActivity, since time.Time) *kmsg.ListOffsetsRequest {
-	req := kmsg.NewPtrListOffsetsRequest()
+func recentRequest(topics []kmsg.MetadataResponseTopic, leader int32, wanted map[int32]*BrokerActivity, since time.Time) *listoffsets.Request {
+	req := new(listoffsets.Request)
 	for i := range topics {
 		for j := range topics[i].Partitions {
 			p := &topics[i].Partitions[j]
 			if p.Leader == leader && slices.ContainsFunc(p.Replicas, func(id int32) bool { return wanted[id] != nil }) {
-				addLookup(req, conn.OrEmpty(topics[i].Topic), p.Partition, since.UnixMilli())
+				req.Add(topicpart.Typed(conn.OrEmpty(topics[i].Topic), p.Partition), kafka.NoEpoch, since.UnixMilli())
 			}
 		}
 	}
 	return req
 }
 
-// addLookup adds a partition to a request. The partitions of a topic must be added consecutively.
-func addLookup(req *kmsg.ListOffsetsRequest, topic string, partition int32, timestamp int64) {
-	if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != topic {
-		req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: topic})
-	}
-	p, last := kmsg.NewListOffsetsRequestTopicPartition(), &req.Topics[len(req.Topics)-1]
-	p.Partition, p.Timestamp = partition, timestamp
-	last.Partitions = append(last.Partitions, p)
-}
-
 // countRecords sends a recentRequest to a leader, and then fetches the end offsets of only those partitions that have a recent record.
-func countRecords(ctx context.Context, c *conn.Cluster, leader int32, recent *kmsg.ListOffsetsRequest) recordCounts {
-	counts, first, ends := recordCounts{}, map[topicpart.Key]int64{}, kmsg.NewPtrListOffsetsRequest()
+func countRecords(ctx context.Context, c *conn.Cluster, leader int32, recent *listoffsets.Request) recordCounts {
+	counts, ends := recordCounts{}, new(listoffsets.Request)
 	latest := time.Now().Add(maxClockSkew).UnixMilli()
-	eachOffset(ctx, c, leader, recent, func(at topicpart.Key, p *kmsg.ListOffsetsResponseTopicPartition) {
-		if p.Offset < 0 {
-			counts[at] = 0
-		} else if p.Timestamp <= latest {
-			first[at] = p.Offset
-			addLookup(ends, at.Topic, at.Partition, rawoffsets.LatestTimestamp)
+	first := succeeded(ctx, c, leader, recent)
+	for tp, r := range first {
+		if !r.Found() {
+			counts[tp] = 0
+		} else if r.TimestampMs <= latest {
+			ends.Add(tp, kafka.NoEpoch, listoffsets.Latest)
 		}
-	})
-	eachOffset(ctx, c, leader, ends, func(at topicpart.Key, p *kmsg.ListOffsetsResponseTopicPartition) {
-		counts[at] = max(p.Offset-first[at], 0)
-	})
+	}
+	for tp, r := range succeeded(ctx, c, leader, ends) {
+		counts[tp] = int64(max(r.Offset-first[tp].Offset, 0))
+	}
 	return counts
 }
 
-// eachOffset sends a request to a leader, and calls do for each partition that succeeded. The other partitions remain unmeasured.
-func eachOffset(
-	ctx context.Context, c *conn.Cluster, leader int32, req *kmsg.ListOffsetsRequest, do func(topicpart.Key, *kmsg.ListOffsetsResponseTopicPartition),
-) {
-	if len(req.Topics) == 0 {
-		return
+// succeeded sends a request to a leader, and returns the results that have no error. The other partitions remain unmeasured.
+func succeeded(ctx context.Context, c *conn.Cluster, leader int32, req *listoffsets.Request) listoffsets.Results {
+	if req.Empty() {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, conn.ResponseTimeout)
 	defer cancel()
-	resp, err := req.RequestWith(ctx, c.Client.Broker(int(leader)))
-	if err != nil {
-		return
-	}
-	for _, t := range resp.Topics {
-		for i := range t.Partitions {
-			if p := &t.Partitions[i]; p.ErrorCode == 0 {
-				do(topicpart.Key{Topic: t.Topic, Partition: p.Partition}, p)
-			}
-		}
-	}
+	results, _ := req.Send(ctx, c.Client.Broker(int(leader)).Request)
+	maps.DeleteFunc(results, func(_ kafka.TopicPartition, r listoffsets.Result) bool { return r.Code != errcode.None })
+	return results
 }
 
 // addTopic adds the replicas of a topic to the brokers that host them.
@@ -156,7 +139,7 @@ func addTopic(brokers map[int32]*BrokerActivity, t *kmsg.MetadataResponseTopic, 
 	name := conn.OrEmpty(t.Topic)
 	for i := range t.Partitions {
 		p := &t.Partitions[i]
-		records, measured := byLeader[p.Leader][topicpart.Key{Topic: name, Partition: p.Partition}]
+		records, measured := byLeader[p.Leader][topicpart.Typed(name, p.Partition)]
 		for _, id := range p.Replicas {
 			if b := brokers[id]; b != nil {
 				b.addReplica(name, p, records, measured)

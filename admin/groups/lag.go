@@ -16,8 +16,9 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/rawgroups"
-	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 )
 
 // This file holds the only computation of consumer lag in this package, so that a group's description, its summary and the cluster's total agree.
@@ -143,8 +144,8 @@ func listLogs(ctx context.Context, c *conn.Cluster, topics []string) (map[string
 	}
 	var start, end map[string]map[int32]listedOffset
 	var wg sync.WaitGroup
-	wg.Go(func() { start = listOffsets(ctx, c, metadata, rawoffsets.EarliestTimestamp) })
-	end = listOffsets(ctx, c, metadata, rawoffsets.LatestTimestamp)
+	wg.Go(func() { start = listOffsets(ctx, c, metadata, listoffsets.Earliest) })
+	end = listOffsets(ctx, c, metadata, listoffsets.Latest)
 	wg.Wait()
 	for _, t := range metadata {
 		name := conn.OrEmpty(t.Topic)
@@ -169,32 +170,27 @@ func topicMetadata(ctx context.Context, c *conn.Cluster, topics ...string) ([]km
 // listOffsets returns an offset or an error for every partition of the topics.
 func listOffsets(ctx context.Context, c *conn.Cluster, topics []kmsg.MetadataResponseTopic, timestamp int64) map[string]map[int32]listedOffset {
 	found := map[string]map[int32]listedOffset{}
-	req := kmsg.NewPtrListOffsetsRequest()
+	var req listoffsets.Request
 	for _, t := range topics {
-		requested := kmsg.ListOffsetsRequestTopic{Topic: conn.OrEmpty(t.Topic)}
 		for _, p := range t.Partitions {
-			topicpart.Put(found, requested.Topic, p.Partition, listedOffset{err: errNoLeader})
+			topicpart.Put(found, conn.OrEmpty(t.Topic), p.Partition, listedOffset{err: errNoLeader})
 			if p.Leader >= 0 {
-				one := kmsg.NewListOffsetsRequestTopicPartition()
-				one.Partition, one.Timestamp = p.Partition, timestamp
-				requested.Partitions = append(requested.Partitions, one)
+				req.Add(topicpart.Typed(conn.OrEmpty(t.Topic), p.Partition), kafka.NoEpoch, timestamp)
 			}
 		}
-		if len(requested.Partitions) > 0 {
-			req.Topics = append(req.Topics, requested)
-		}
 	}
-	if len(req.Topics) == 0 {
+	if req.Empty() {
 		return found
 	}
-	for _, shard := range c.Client.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			continue // Its partitions keep errNoLeader.
+	var responses []*kmsg.ListOffsetsResponse
+	for _, shard := range c.Client.RequestSharded(ctx, req.Message()) {
+		if shard.Err == nil {
+			responses = append(responses, shard.Resp.(*kmsg.ListOffsetsResponse))
 		}
-		for _, t := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				topicpart.Put(found, t.Topic, p.Partition, listedOffset{p.Offset, kerr.ErrorForCode(p.ErrorCode)})
-			}
+	}
+	for tp, r := range req.Read(responses...) {
+		if !r.Omitted { // The partitions of a leader that did not respond keep errNoLeader.
+			found[tp.Topic][int32(tp.Partition)] = listedOffset{int64(r.Offset), kerr.ErrorForCode(int16(r.Code))}
 		}
 	}
 	return found

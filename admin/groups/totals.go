@@ -10,7 +10,7 @@ import (
 
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawoffsets"
+	"kvorum/protocol/listoffsets"
 )
 
 // Totals is a snapshot of cluster activity, derived from offsets.
@@ -64,7 +64,7 @@ func (l *Totals) addEnds(ctx context.Context, c *conn.Cluster) error {
 		return err
 	}
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t kmsg.MetadataResponseTopic) bool { return t.IsInternal })
-	for topic, partitions := range listOffsets(ctx, c, topics, rawoffsets.LatestTimestamp) {
+	for topic, partitions := range listOffsets(ctx, c, topics, listoffsets.Latest) {
 		for _, end := range partitions {
 			if end.err != nil {
 				l.UnavailablePartitions++

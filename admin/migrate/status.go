@@ -20,7 +20,7 @@ import (
 )
 
 // Progress returns the status of a migration from ZooKeeper. The status comes from the active controller or, if no reachable controller is active, from
-// the first reachable one. address identifies that controller. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+// the first reachable one. address identifies that controller. access.Brokers are controller addresses unless access.ThroughBrokers is set.
 func Progress(ctx context.Context, access connection.Access) (p *progress.Progress, address string, err error) {
 	a := access.Internal()
 	if a, err = a.Route(ctx, protocol.KeyDescribeMigration); err != nil {
@@ -81,7 +81,7 @@ func migrationAt(ctx context.Context, a conn.Access, address string) (*progress.
 }
 
 // Alter requests a migration action from the active controller, and waits for it to complete. If another controller becomes active, Alter retries with
-// that controller until the timeout. Completed steps are not repeated. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+// that controller until the timeout. Completed steps are not repeated. access.Brokers are controller addresses unless access.ThroughBrokers is set.
 func Alter(ctx context.Context, access connection.Access, action protocol.MigrationAction) error {
 	a := access.Internal()
 	a, err := a.Route(ctx, protocol.KeyAlterMigration)

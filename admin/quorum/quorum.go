@@ -107,7 +107,7 @@ const staleAfter = 10 * time.Second
 // stoppedAfter is how long after its last fetch an observer counts as stopped.
 const stoppedAfter = 5 * time.Second
 
-// Describe returns the state of the quorum. a.Brokers are controller addresses unless a.ThroughBrokers is set.
+// Describe returns the state of the quorum. access.Brokers are controller addresses unless access.ThroughBrokers is set.
 func Describe(ctx context.Context, access connection.Access) (*Status, error) {
 	a := access.Internal()
 	if len(a.Brokers) == 0 || a.Brokers[0] == "" {

@@ -196,9 +196,9 @@ func (s *Status) change(add bool, id kafka.NodeID, now time.Time) (*VoterChange,
 	return plan, nil
 }
 
-// ChangeVoters applies a plan and returns once the quorum has changed. It retries across controller failovers until ctx ends. a.Brokers are
-// controller addresses if controllers is set, and otherwise brokers, which forward the request. If a controller is removed but unregistering it
-// fails, the removal stays in effect, and a new plan completes it.
+// ChangeVoters applies a plan and returns once the quorum has changed. It retries across controller failovers until ctx ends. access.Brokers are
+// controller addresses if controllers is set, and otherwise brokers, which forward the request. If a controller is removed but unregistering it fails, the
+// removal stays in effect, and a new plan completes it.
 func ChangeVoters(ctx context.Context, access connection.Access, plan *VoterChange, controllers bool) error {
 	a := access.Internal()
 	if !plan.nonVoter {

@@ -19,10 +19,13 @@ import (
 
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawoffsets"
+	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/offsets"
 	"kvorum/admin/records"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 )
 
 // Reader reads offset ranges of one topic and accounts for every offset in them. Unlike Read, it reports an unavailable partition and continues
@@ -113,10 +116,10 @@ func (r *Reader) Bounds(ctx context.Context, at offsets.Position) ([]Bounds, err
 		return r.listWithRetry(ctx, partitions, timestamp, committed, failed)
 	}
 	// Offsets only grow, so this order of requests yields start <= stable <= high watermark.
-	start, end := list(rawoffsets.EarliestTimestamp, false), list(rawoffsets.LatestTimestamp, r.committed)
+	start, end := list(listoffsets.Earliest, false), list(listoffsets.Latest, r.committed)
 	high := end
 	if r.committed {
-		high = list(rawoffsets.LatestTimestamp, false)
+		high = list(listoffsets.Latest, false)
 	}
 	var timed map[int32]int64
 	if ms, ok := offsets.TimestampOf(at); ok {
@@ -161,7 +164,7 @@ func (r *Reader) listWithRetry(ctx context.Context, partitions []int32, timestam
 		}
 		requests.Wait()
 		pending = slices.DeleteFunc(pending, func(p int32) bool { return !worthRetrying(failed[p]) })
-		if len(pending) == 0 || attempt == maxListAttempts || !clock.Sleep(ctx, retryDelay(attempt)) || r.findLeaders(ctx) != nil {
+		if len(pending) == 0 || attempt == maxListAttempts || !clock.Sleep(ctx, retries.Delay(attempt+1)) || r.findLeaders(ctx) != nil {
 			break
 		}
 	}
@@ -170,27 +173,20 @@ func (r *Reader) listWithRetry(ctx context.Context, partitions []int32, timestam
 
 // list sends one ListOffsets request. Every partition has either an offset or an error in the result.
 func (r *Reader) list(ctx context.Context, leader int32, partitions []int32, timestamp int64, committed bool) (map[int32]int64, map[int32]error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	req.IsolationLevel, req.Topics = isolationLevel(committed), []kmsg.ListOffsetsRequestTopic{{Topic: r.topic}}
+	req := listoffsets.Request{ReadCommitted: committed}
 	for _, p := range partitions {
-		one := kmsg.NewListOffsetsRequestTopicPartition()
-		one.Partition, one.Timestamp = p, timestamp
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, one)
+		req.Add(topicpart.Typed(r.topic, p), kafka.NoEpoch, timestamp)
 	}
+	results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return r.request(ctx, leader, req) })
 	found, errs := map[int32]int64{}, map[int32]error{}
-	resp, err := r.request(ctx, leader, req)
-	missing := err
-	if err == nil {
-		missing = fmt.Errorf("broker %d omitted the partition from its response", leader)
-	}
 	for _, p := range partitions {
-		errs[p] = missing
-	}
-	if err == nil {
-		for _, t := range resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range t.Partitions {
-				found[p.Partition], errs[p.Partition] = p.Offset, kerr.ErrorForCode(p.ErrorCode)
-			}
+		switch result := results[topicpart.Typed(r.topic, p)]; {
+		case err != nil:
+			errs[p] = err
+		case result.Omitted:
+			errs[p] = fmt.Errorf("broker %d omitted the partition from its response", leader)
+		default:
+			found[p], errs[p] = int64(result.Offset), kerr.ErrorForCode(int16(result.Code))
 		}
 	}
 	return found, errs
@@ -209,6 +205,9 @@ func (r *Reader) request(ctx context.Context, leader int32, req kmsg.Request) (k
 	return resp, nil
 }
 
+// retries is the backoff between the attempts of a request. The attempts are limited, so it has no jitter.
+var retries = backoff.Schedule{Initial: 25 * time.Millisecond, Max: time.Second}
+
 // worthRetrying reports whether another attempt may succeed soon. A request that timed out has already used its time.
 func worthRetrying(err error) bool {
 	if code := (*kerr.Error)(nil); errors.As(err, &code) {
@@ -216,9 +215,6 @@ func worthRetrying(err error) bool {
 	}
 	return err != nil && !errors.Is(err, errOffline) && !errors.Is(err, context.DeadlineExceeded)
 }
-
-// retryDelay returns the backoff after a number of failed attempts.
-func retryDelay(attempts int) time.Duration { return min(25*time.Millisecond<<attempts, time.Second) }
 
 func isolationLevel(committed bool) int8 {
 	if committed {

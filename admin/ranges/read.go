@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/internal/rawfetch"
 	"kvorum/admin/internal/rawoffsets"
 	"kvorum/internal/clock"
+	"kvorum/protocol/listoffsets"
 )
 
 // Chunk is a part of a range that Reader.Read has processed. The chunks of a range are contiguous and in order.
@@ -91,7 +92,7 @@ func (r *Reader) Read(ctx context.Context, ranges []Range, each func(Chunk) (mor
 			return err
 		}
 		if pending = slices.DeleteFunc(pending, (*pendingRange).done); len(pending) > 0 {
-			clock.Sleep(ctx, retryDelay(pending[0].attempts))
+			clock.Sleep(ctx, retries.Delay(pending[0].attempts+1))
 			if err := r.findLeaders(ctx); err != nil {
 				return err
 			}
@@ -175,7 +176,7 @@ func (r *rangeRead) take(ctx context.Context, leader int32, p *pendingRange, fet
 	case errors.As(err, &large):
 		r.deliver(p, large.next, Chunk{Err: err})
 	case errors.Is(err, kerr.OffsetOutOfRange):
-		start, errs := r.list(ctx, leader, []int32{p.Partition}, rawoffsets.EarliestTimestamp, false)
+		start, errs := r.list(ctx, leader, []int32{p.Partition}, listoffsets.Earliest, false)
 		if errs[p.Partition] != nil || start[p.Partition] <= p.From {
 			return cmp.Or(errs[p.Partition], err)
 		}

@@ -169,10 +169,10 @@ func validateReplicas(p kadm.PartitionDetail, replicas, live []int32) error {
 // records.
 const movesPerRequest = 1000
 
-// Move starts the reassignments and returns without waiting for them. bytesPerSecond throttles the reassignment traffic that each broker sends and
+// Start begins the reassignments and returns without waiting for them. bytesPerSecond throttles the reassignment traffic that each broker sends and
 // receives (see Throttle); 0 means no limit. If the reassignments are rejected, the throttle is removed.
 //
-// If maxConcurrent is positive, Move starts only that many reassignments and returns the rest. Pass those to Begin or Continue, which apply the same
+// If maxConcurrent is positive, Start begins only that many reassignments and returns the rest. Pass those to [Begin] or [Continue], which apply the same
 // throttle.
 func Start(ctx context.Context, cl connection.Cluster, moves []Move, maxConcurrent int, bytesPerSecond int64) (later []Move, err error) {
 	c := throttlerOf(cl)

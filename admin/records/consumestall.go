@@ -15,6 +15,7 @@ import (
 	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/offsets"
+	"kvorum/protocol/listoffsets"
 )
 
 const (
@@ -75,7 +76,7 @@ func (r *reading) unfinishedStall(ctx context.Context, client *kgo.Client) error
 	}) {
 		where := topicpart.Name(at.Topic, at.Partition)
 		if offset := r.awaitedOffset(ctx, client, at); offset >= 0 {
-			ends, err := rawoffsets.ListAt(ctx, r.cluster, map[string]map[int32]int64{at.Topic: {at.Partition: rawoffsets.LatestTimestamp}})
+			ends, err := rawoffsets.ListAt(ctx, r.cluster, map[string]map[int32]int64{at.Topic: {at.Partition: listoffsets.Latest}})
 			if err == nil && ends[at.Topic][at.Partition] <= offset {
 				continue // The error was brief, and the partition has had no new records since.
 			}

@@ -6,14 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 )
 
 // leaderPartitions holds the partitions of one leader, by topic.
@@ -41,8 +41,8 @@ func Offsets(ctx context.Context, cl connection.Cluster, topics []Topic) {
 	for leader, of := range byLeader {
 		broker := c.Client.Broker(int(leader))
 		all.Go(func() error {
-			listOffsets(ctx, broker, of, rawoffsets.EarliestTimestamp, func(p *Partition, offset int64) { p.Start = &offset })
-			listOffsets(ctx, broker, of, rawoffsets.LatestTimestamp, func(p *Partition, offset int64) { p.End = &offset })
+			listOffsets(ctx, broker, of, listoffsets.Earliest, func(p *Partition, offset int64) { p.Start = &offset })
+			listOffsets(ctx, broker, of, listoffsets.Latest, func(p *Partition, offset int64) { p.End = &offset })
 			return nil
 		})
 	}
@@ -61,31 +61,19 @@ func listOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions, t
 
 // requestOffsets sends one ListOffsets request and returns the partitions to retry.
 func requestOffsets(ctx context.Context, leader *kgo.Broker, of leaderPartitions, timestamp int64, found func(*Partition, int64)) leaderPartitions {
-	req := kmsg.NewPtrListOffsetsRequest()
+	var req listoffsets.Request
 	for name, partitions := range of {
-		topic := kmsg.NewListOffsetsRequestTopic()
-		topic.Topic = name
 		for id := range partitions {
-			one := kmsg.NewListOffsetsRequestTopicPartition()
-			one.Partition, one.Timestamp = id, timestamp
-			topic.Partitions = append(topic.Partitions, one)
+			req.Add(topicpart.Typed(name, id), kafka.NoEpoch, timestamp)
 		}
-		req.Topics = append(req.Topics, topic)
 	}
-	resp, err := leader.Request(ctx, req)
-	if err != nil {
-		return nil
-	}
+	results, _ := req.Send(ctx, leader.Request) // A leader that does not respond is not retried.
 	retry := leaderPartitions{}
-	for _, topic := range resp.(*kmsg.ListOffsetsResponse).Topics {
-		for _, result := range topic.Partitions {
-			switch p := of[topic.Topic][result.Partition]; {
-			case p == nil:
-			case result.ErrorCode == 0 && result.Offset >= 0:
-				found(p, result.Offset)
-			case kerr.IsRetriable(kerr.ErrorForCode(result.ErrorCode)):
-				topicpart.Put(retry, topic.Topic, p.ID, p)
-			}
+	for tp, r := range results {
+		if p := of[tp.Topic][int32(tp.Partition)]; r.Found() {
+			found(p, int64(r.Offset))
+		} else if kerr.IsRetriable(kerr.ErrorForCode(int16(r.Code))) {
+			topicpart.Put(retry, tp.Topic, p.ID, p)
 		}
 	}
 	return retry

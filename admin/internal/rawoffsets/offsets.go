@@ -12,12 +12,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/offsets"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 )
 
 // Bounds holds the start and end offsets of partitions.
@@ -70,31 +71,27 @@ func ListAt(ctx context.Context, c *conn.Cluster, timestamps map[string]map[int3
 	if len(timestamps) == 0 {
 		return map[string]map[int32]int64{}, nil
 	}
-	req := kmsg.NewPtrListOffsetsRequest()
-	for _, name := range slices.Sorted(maps.Keys(timestamps)) {
-		topic := kmsg.ListOffsetsRequestTopic{Topic: name}
-		for _, p := range slices.Sorted(maps.Keys(timestamps[name])) {
-			one := kmsg.NewListOffsetsRequestTopicPartition()
-			one.Partition, one.Timestamp = p, timestamps[name][p]
-			topic.Partitions = append(topic.Partitions, one)
+	var req listoffsets.Request
+	var sorted []kafka.TopicPartition // so that the same error is reported each time
+	for _, topic := range slices.Sorted(maps.Keys(timestamps)) {
+		for _, p := range slices.Sorted(maps.Keys(timestamps[topic])) {
+			sorted = append(sorted, topicpart.Typed(topic, p))
+			req.Add(topicpart.Typed(topic, p), kafka.NoEpoch, timestamps[topic][p])
 		}
-		req.Topics = append(req.Topics, topic)
 	}
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	return conn.Retry(ctx, func() (map[string]map[int32]int64, error) {
-		resp, err := req.RequestWith(ctx, c.Client)
+		results, err := req.Send(ctx, c.Client.Request)
 		if err != nil {
 			return nil, err
 		}
 		found := map[string]map[int32]int64{}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					return nil, fmt.Errorf("%s: %w", topicpart.Name(t.Topic, p.Partition), err)
-				}
-				topicpart.Put(found, t.Topic, p.Partition, p.Offset)
+		for _, tp := range sorted {
+			if err := kerr.ErrorForCode(int16(results[tp].Code)); err != nil {
+				return nil, fmt.Errorf("%s: %w", topicpart.Name(tp.Topic, int32(tp.Partition)), err)
 			}
+			topicpart.Put(found, tp.Topic, int32(tp.Partition), int64(results[tp].Offset))
 		}
 		return found, nil
 	}, kerr.OffsetNotAvailable)
@@ -154,11 +151,11 @@ func ResolveEach(ctx context.Context, c *conn.Cluster, positions map[string]map[
 			}
 		}
 	}
-	start, err := List(ctx, c, partitions, EarliestTimestamp)
+	start, err := List(ctx, c, partitions, listoffsets.Earliest)
 	if err != nil {
 		return nil, nil, err
 	}
-	end, err := List(ctx, c, partitions, LatestTimestamp)
+	end, err := List(ctx, c, partitions, listoffsets.Latest)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -186,9 +183,3 @@ func (b Bounds) Clamp(wanted map[string]map[int32]int64) map[string]map[int32]in
 	}
 	return within
 }
-
-// The special ListOffsets timestamps for the earliest and the latest offset (KIP-79).
-const (
-	EarliestTimestamp = -2
-	LatestTimestamp   = -1
-)

@@ -3,10 +3,21 @@ package rawoffsets
 import (
 	"context"
 	"errors"
+	"net/netip"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/conntest"
+	"kvorum/listener"
+	"kvorum/protocol"
+	"kvorum/protocol/listoffsets"
 )
 
 // TestOffsetsOfANewLeader checks that OFFSET_NOT_AVAILABLE is retried until the leader knows its end offset or the context ends.
@@ -34,5 +45,34 @@ func TestOffsetsOfANewLeader(t *testing.T) {
 	_, err := listOffsetsWithRetry(ctx, func(context.Context, ...string) (kadm.ListedOffsets, error) { return nil, kerr.OffsetNotAvailable })
 	if !errors.Is(err, kerr.OffsetNotAvailable) {
 		t.Errorf("canceled context: got %v", err)
+	}
+}
+
+// A caller would read a partition that is missing from the result as offset 0.
+func TestPartitionOmittedFromTheResponseIsAnError(t *testing.T) {
+	var address atomic.Pointer[netip.AddrPort]
+	h := protocol.NewHandlers[listener.Handler](protocol.Broker)
+	h.Bind(protocol.Key(kmsg.Metadata), func(context.Context, *listener.Request) (listener.Response, error) {
+		resp := kmsg.NewPtrMetadataResponse()
+		resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: address.Load().Addr().String(), Port: int32(address.Load().Port())}}
+		resp.Topics = []kmsg.MetadataResponseTopic{{Topic: new("orders"), Partitions: []kmsg.MetadataResponseTopicPartition{{Leader: 1}, {Partition: 1, Leader: 1}}}}
+		return listener.Reply(resp), nil
+	})
+	h.Bind(protocol.Key(kmsg.ListOffsets), func(context.Context, *listener.Request) (listener.Response, error) {
+		resp := kmsg.NewPtrListOffsetsResponse()
+		resp.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "orders", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: 7}}}}
+		return listener.Reply(resp), nil
+	})
+	address.Store(new(netip.MustParseAddrPort(conntest.Serve(t, h))))
+	c, err := conn.Connect(t.Context(), conn.Access{Brokers: []string{address.Load().String()}, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	if found, err := List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}}}, listoffsets.Latest); err != nil || found["orders"][0] != 7 {
+		t.Errorf("the partition in the response: got %v, %v", found, err)
+	}
+	if found, err := List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}, 1: {}}}, listoffsets.Latest); err == nil || !strings.Contains(err.Error(), "orders-1") {
+		t.Errorf("the omitted partition: got %v, %v", found, err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"kvorum/internal/kafka"
 )
 
 // IDList formats IDs as a comma-separated list.
@@ -42,4 +44,9 @@ func Without(ids, exclude []int32) []int32 {
 type Key struct {
 	Topic     string
 	Partition int32
+}
+
+// Typed returns a partition in the form that the packages of the server use.
+func Typed(topic string, partition int32) kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: topic, Partition: kafka.PartitionID(partition)}
 }

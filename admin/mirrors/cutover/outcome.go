@@ -15,6 +15,7 @@ import (
 	"kvorum/admin/internal/rawoffsets"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/mirrors"
+	"kvorum/protocol/listoffsets"
 )
 
 // CheckWritable returns an error if a selected topic does not accept writes yet.
@@ -80,7 +81,7 @@ func (r *Result) readSourceEnds(ctx context.Context, source connection.Cluster) 
 		maps.DeleteFunc(sealed, func(topic string, _ map[int32]struct{}) bool {
 			return errors.Is(m.Topics[topic].Err, kerr.UnknownTopicOrPartition)
 		})
-		ends, err = rawoffsets.List(ctx, conn.Of(source), sealed, rawoffsets.LatestTimestamp)
+		ends, err = rawoffsets.List(ctx, conn.Of(source), sealed, listoffsets.Latest)
 	}
 	if err != nil {
 		r.Warnings = append(r.Warnings, "cannot check the source for records beyond the stop points: "+err.Error())

@@ -11,16 +11,14 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/connection"
 	"kvorum/admin/mirrors"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/protocol/mirror"
 )
 
-// The source's end offsets must not change during quietPeriod. The period doubles after each failed check up to maxQuietPeriod, because a source that
+// The source's end offsets must not change during the quiet period. The period doubles after each failed check, because a source that
 // has just received writes needs more evidence, and because each check costs the source several requests.
-const (
-	quietPeriod    = 400 * time.Millisecond
-	maxQuietPeriod = 4 * quietPeriod
-)
+var quietPeriod = backoff.Schedule{Initial: 400 * time.Millisecond, Max: 1600 * time.Millisecond}
 
 var errTopicAdded = errors.New("the mirror has added a topic since the checks")
 
@@ -55,7 +53,7 @@ func (p *Promotion) started(m *mirrors.Mirror, pending []mirrors.Topic) bool {
 // Check makes the checks of a promotion once, which takes the quiet period. It copies the group offsets, as the mirror does periodically, and changes
 // nothing else. It requires ALTER on the cluster.
 func Check(ctx context.Context, c connection.Cluster, p Promotion) (*Readiness, error) {
-	checker := checker{c: c, p: &p, quiet: quietPeriod}
+	checker := checker{c: c, p: &p}
 	_, readiness, err := checker.check(ctx)
 	return readiness, err
 }
@@ -64,7 +62,7 @@ func Check(ctx context.Context, c connection.Cluster, p Promotion) (*Readiness, 
 type checker struct {
 	c       connection.Cluster
 	p       *Promotion
-	quiet   time.Duration
+	checks  int // the number of quiet periods that have passed
 	earlier *mirror.SyncResult
 }
 
@@ -93,14 +91,14 @@ func (k *checker) check(ctx context.Context) (*mirrors.Mirror, *Readiness, error
 			return nil, nil, err
 		}
 	}
-	if !clock.Sleep(ctx, k.quiet) {
+	if !clock.Sleep(ctx, quietPeriod.Delay(k.checks+1)) {
 		return nil, nil, ctx.Err()
 	}
 	o := observation{earlier: k.earlier.Ends, whole: len(k.p.Topics) == 0}
 	if o.sync, err = m.SyncNow(ctx, k.c, req); err != nil {
 		return nil, nil, err
 	}
-	k.earlier, k.quiet = o.sync, min(2*k.quiet, maxQuietPeriod)
+	k.earlier, k.checks = o.sync, k.checks+1
 	if o.mirror, err = mirrors.Get(ctx, k.c, m.Name); err != nil {
 		return nil, nil, err
 	}
@@ -159,7 +157,7 @@ func Promote(ctx context.Context, c connection.Cluster, p Promotion) (*Result, e
 // start repeats the checks until they pass, and then asks the controller to seal the topics. checked is the description that has passed the checks.
 // It is nil only if the sealing has certainly not started.
 func (p *Promotion) start(ctx context.Context, c connection.Cluster, result *Result) (checked *mirrors.Mirror, _ error) {
-	checker := checker{c: c, p: p, quiet: quietPeriod}
+	checker := checker{c: c, p: p}
 	done, err := poll(ctx, p.Timeout, func(ctx context.Context) (bool, error) {
 		m, readiness, err := checker.check(ctx)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/mirrors"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 	"kvorum/protocol/mirror"
 )
 
@@ -141,7 +142,7 @@ func lowerUncopied(ctx context.Context, c *conn.Cluster, uncopied []Range) error
 	for _, r := range uncopied {
 		partitions.Add(r.Topic, int32(r.Partition))
 	}
-	ends, err := rawoffsets.List(ctx, c, partitions, rawoffsets.LatestTimestamp)
+	ends, err := rawoffsets.List(ctx, c, partitions, listoffsets.Latest)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"kvorum/admin/mirrors"
 	"kvorum/admin/mirrors/verify"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 	"kvorum/protocol/mirror"
 )
 
@@ -122,7 +123,7 @@ func (r *Reversal) retained(ctx context.Context, logs []Range) (ranges []Range, 
 	for _, l := range logs {
 		partitions.Add(l.Topic, int32(l.Partition))
 	}
-	starts, err := rawoffsets.List(ctx, conn.Of(r.Primary), partitions, rawoffsets.EarliestTimestamp)
+	starts, err := rawoffsets.List(ctx, conn.Of(r.Primary), partitions, listoffsets.Earliest)
 	if err != nil {
 		return nil, fmt.Errorf("list the log start offsets: %w", err)
 	}

@@ -11,9 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawoffsets"
+	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/listoffsets"
 	"kvorum/protocol/mirror"
 )
 
@@ -39,22 +40,22 @@ type replica struct {
 
 // offset implements partitionLog.
 func (r *replica) offset(ctx context.Context, b bound) (found kafka.Offset, _ error) {
-	req, partition := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	partition.Partition, partition.Timestamp, req.IsolationLevel = r.partition, rawoffsets.LatestTimestamp, isolationLevel(b == lastStable)
+	tp, timestamp := topicpart.Typed(r.topic, r.partition), listoffsets.Latest
 	if b == logStart {
-		partition.Timestamp = rawoffsets.EarliestTimestamp
+		timestamp = listoffsets.Earliest
 	}
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
+	req := listoffsets.Request{ReadCommitted: b == lastStable}
+	req.Add(tp, kafka.NoEpoch, timestamp)
 	err := r.retry(ctx, func(ctx context.Context, leader kmsg.Requestor) error {
-		resp, err := req.RequestWith(ctx, leader)
+		results, err := req.Send(ctx, leader.Request)
 		if err != nil {
 			return err
 		}
-		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		if results[tp].Omitted {
 			return errors.New("the response does not have the partition")
 		}
-		found = kafka.Offset(resp.Topics[0].Partitions[0].Offset)
-		return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+		found = results[tp].Offset
+		return kerr.ErrorForCode(int16(results[tp].Code))
 	})
 	return found, err
 }

@@ -20,6 +20,7 @@ import (
 	"kvorum/internal/bounded/regex"
 	"kvorum/internal/jsonfile"
 	"kvorum/internal/textfile"
+	"kvorum/protocol/listoffsets"
 )
 
 // offsetsTool implements kafka-get-offsets.sh (GetOffsetShell).
@@ -200,4 +201,7 @@ func (t *recordsTool) run(ctx context.Context, cmd *cobra.Command) error {
 }
 
 // offsetTimes maps names to the special timestamps of ListOffsetsRequest.
-var offsetTimes = map[string]int64{"latest": -1, "earliest": -2, "max-timestamp": -3, "earliest-local": -4, "latest-tiered": -5, "earliest-pending-upload": -6}
+var offsetTimes = map[string]int64{
+	"latest": listoffsets.Latest, "earliest": listoffsets.Earliest, "max-timestamp": listoffsets.MaxTimestamp, "earliest-local": listoffsets.EarliestLocal,
+	"latest-tiered": listoffsets.LatestTiered, "earliest-pending-upload": listoffsets.EarliestPendingUpload,
+}
