@@ -23,7 +23,7 @@ import (
 	"kvorum/broker/mirroring/syncer"
 	"kvorum/broker/producerid"
 	"kvorum/broker/quorumrecovery"
-	"kvorum/broker/remote/tier"
+	"kvorum/broker/remote/replicatier"
 	"kvorum/broker/replica"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/scrub"
@@ -102,7 +102,7 @@ func (b *Broker) openServices() {
 		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 		CheckWritable: b.mirroring.CheckWritable,
 	})
-	b.tiers = tier.New(b.remoteReader, b.replicas.Client())
+	b.tiers = replicatier.New(b.remoteReader, b.replicas.Client())
 	b.openShareStates()
 	b.groups = group.New(group.Config{
 		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,

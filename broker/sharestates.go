@@ -34,7 +34,7 @@ func (b *Broker) pruneShareState(p kafka.PartitionID, epoch kafka.LeaderEpoch, b
 	if err != nil {
 		return err
 	}
-	if partition.Log().ProvenStart() >= before {
+	if partition.Log().Deletions().ProvenStart() >= before {
 		return nil
 	}
 	// A power loss must not remove those snapshots once the records that they replace are gone.

@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
 	"kvorum/broker/remote/reader"
-	"kvorum/broker/remote/tier"
+	"kvorum/broker/remote/replicatier"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -27,7 +27,7 @@ import (
 
 // tiering holds the components of tiered storage. All but tiers are nil if it is disabled.
 type tiering struct {
-	tiers *tier.Tiers
+	tiers *replicatier.Tiers
 	// bucket passes every write and deletion through the ownership checks.
 	bucket       *ownership.Gate
 	catalogs     *catalog.Catalogs
@@ -72,7 +72,7 @@ func (b *Broker) hostedReplicas() []remote.Replica {
 	hosted := b.replicas.Hosted()
 	all := make([]remote.Replica, len(hosted))
 	for i, p := range hosted {
-		all[i] = p.Tier().(*tier.Replica)
+		all[i] = p.Tier().(*replicatier.Replica)
 	}
 	return all
 }

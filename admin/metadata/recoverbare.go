@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage"
 	dirfiles "kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/setaside"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -81,7 +82,7 @@ func readLogDirectory(path string, meta *nodedir.MetaProperties) (*logDirectory,
 // a crash.
 func highestEpochIn(logDir string, log storedLog) kafka.LeaderEpoch {
 	files := storage.SetAside{Path: filepath.Join(logDir, log.String()), Stray: new(storage.StrayDetails)}
-	_ = storage.InspectStray(vfs.Default, &files) // The broker cannot use an unreadable log either.
+	_ = setaside.InspectStray(vfs.Default, &files) // The broker cannot use an unreadable log either.
 	return files.Stray.HighestEpoch
 }
 

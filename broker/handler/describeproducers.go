@@ -55,10 +55,10 @@ func (h *Handlers) producersOf(tp kafka.TopicPartition) ([]kmsg.DescribeProducer
 	if log == nil {
 		return out, errcode.New(errcode.NotLeaderOrFollower, "broker %d has no log for partition %s yet", h.cfg.Self, tp)
 	}
-	if err := log.CheckProducers(); err != nil {
+	if err := log.Producers().Check(); err != nil {
 		return out, err
 	}
-	for _, e := range log.Producers() {
+	for _, e := range log.Producers().All() {
 		a := kmsg.NewDescribeProducersResponseTopicPartitionActiveProducer()
 		a.ProducerID, a.ProducerEpoch, a.LastSequence = int64(e.ID), int32(e.Epoch), e.LastSequence()
 		a.LastTimestamp, a.CoordinatorEpoch, a.CurrentTxnStartOffset = e.TimestampMs, e.CoordinatorEpoch, int64(e.TransactionFirst)

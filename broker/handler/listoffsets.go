@@ -66,7 +66,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 			listed := listedOffset(req.Version, p.Partition, result, err)
 			if err == nil && req.ReplicaID == replica.DebuggingReplicaID && p.Timestamp == replica.EarliestLocal && c.mayReplicate() {
 				if l := local.Log(); l != nil {
-					replicacore.SetNote(&listed.UnknownTags, l.DeletionNote())
+					replicacore.SetNote(&listed.UnknownTags, l.Deletions().Note())
 				}
 			}
 			out.Partitions = append(out.Partitions, listed)

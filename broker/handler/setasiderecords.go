@@ -79,7 +79,7 @@ func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs 
 	if err != nil || p.Log() == nil {
 		return proofs
 	}
-	proofs.Requested = p.Log().DeletionNote().Requested.Offset
+	proofs.Requested = p.Log().Deletions().Note().Requested.Offset
 	if size, err := p.Log().VisibleSize(); err == nil {
 		proofs.Size = size
 	}

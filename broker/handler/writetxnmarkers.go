@@ -141,10 +141,10 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 	// A marker would make a mirror partition diverge from its source, which decides how its transactions end. An error would make the coordinator retry
 	// forever.
 	if readOnly, ok := errors.AsType[*mirroring.ReadOnlyError](err); ok && w.fromCoordinator {
-		if err := p.Log().CheckProducers(); err != nil && readOnly.Draining {
+		if err := p.Log().Producers().Check(); err != nil && readOnly.Draining {
 			return markerWait{partition: p, epoch: epoch}, err
 		}
-		if !readOnly.Draining || !slices.ContainsFunc(p.Log().OpenTransactions(), func(e producer.Entry) bool { return e.ID == end.ProducerID }) {
+		if !readOnly.Draining || !slices.ContainsFunc(p.Log().Producers().Open(), func(e producer.Entry) bool { return e.ID == end.ProducerID }) {
 			return markerWait{partition: p, epoch: epoch}, nil
 		}
 		options.EvenIfReadOnly = true

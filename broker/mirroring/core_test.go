@@ -44,7 +44,7 @@ func TestEpochBeginsAtTheTruncation(t *testing.T) {
 	p := core.NewPartition(2, mirror.Partition{Truncate: &mirror.Truncation{Offset: 1, LeaderEpoch: 2}})
 	respond(t, p, l, 0, 0)
 	respond(t, p, l, 0, 50) // The source has compacted the offsets in between.
-	if _, end := l.EpochEnd(1); end != 1 {
+	if _, end := l.Epochs().End(1); end != 1 {
 		t.Errorf("the epoch before the truncation ends at offset %d, want 1", end)
 	}
 }

@@ -2,6 +2,7 @@ package mirroring
 
 import (
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/mirror"
@@ -34,3 +35,6 @@ func (l LocalLog) AbortedFrom(from kafka.Offset) ([]mirror.Transaction, error) {
 	}
 	return all, err
 }
+
+// OpenTransactions implements core.Log.
+func (l LocalLog) OpenTransactions() []producer.Entry { return l.Producers().Open() }

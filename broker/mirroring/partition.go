@@ -317,7 +317,7 @@ func (p *partition) seal() (*mirror.SealedPartition, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.CheckProducers(); err != nil {
+	if err := l.Producers().Check(); err != nil {
 		return nil, err
 	}
 	records, err := core.Seal(l, p.epoch, p.sinceMs, !p.resetsProducers)

@@ -177,7 +177,7 @@ func (c condition) status(a assignment, l *storage.Log, now time.Time) mirror.Pa
 		s.DivergedAt = &c.stop.DivergedAt
 	}
 	if l != nil {
-		s.StartOffset, s.HighWatermark, s.EndOffset, s.OpenTransactions = l.LogStart(), l.HighWatermark(), l.LogEnd(), len(l.OpenTransactions())
+		s.StartOffset, s.HighWatermark, s.EndOffset, s.OpenTransactions = l.LogStart(), l.HighWatermark(), l.LogEnd(), len(l.Producers().Open())
 		if c.sourceEnd != kafka.NoOffset && s.State != mirror.StateDiverged && s.State != mirror.StateSourceRecreated {
 			s.LagRecords = int64(max(0, c.sourceEnd-s.HighWatermark))
 			if s.HighWatermark == 0 && s.State != mirror.StateGap { // The log is about to start where the source's log starts.

@@ -77,7 +77,7 @@ func following(sorted []PartitionStatus, previous core.Partition) PartitionStatu
 // check checks the segments from which a consumer can read an offset, and returns the next offset that needs another segment.
 func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Offset) (next kafka.Offset, found bool) {
 	var copies []core.Extent
-	layout := p.log.Layout()
+	layout := core.LogOf(p.log.Tiering().Layout())
 	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
 	for _, e := range copies {
 		err := a.runner.Bucket.Verify(ctx, p.Partition, e.Segment) // The reader reports a defect.

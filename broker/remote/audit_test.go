@@ -90,7 +90,7 @@ func TestDefectEndsWithTheRepairOrTheRecords(t *testing.T) {
 			time.Sleep(time.Minute)
 			f.expectProblem(problem.RemoteObjectMissing)
 			if trim {
-				_, err := f.replica.log.DeleteRecordsTo(1)
+				_, err := f.replica.log.Deletions().DeleteRecordsTo(1)
 				f.must(err)
 			} else {
 				f.store.inject(nil)

@@ -84,7 +84,7 @@ func TestHoldSuspendsRetentionAndDisabling(t *testing.T) {
 				f.replica.log.SetConfig(config)
 				f.expect(time.Minute, 3)
 				f.expectLocalStart(0)
-				f.must(f.replica.log.AdvanceStartDurably(1)) // An explicit request still deletes.
+				f.must(f.replica.log.Deletions().AdvanceDurably(1)) // An explicit request still deletes.
 				f.expect(time.Second, 2)
 				config.Held = false
 				f.replica.log.SetConfig(config)
@@ -101,7 +101,7 @@ func TestDisablingRetainsTheSegmentsThatAReplicaNeeds(t *testing.T) {
 		f.expect(time.Second, 3)
 		f.replica.peer.Store(&core.Peer{Broker: 2, Kvorum: true})
 		f.replica.log.SetConfig(discarding())
-		f.must(f.replica.log.AdvanceStartDurably(1))
+		f.must(f.replica.log.Deletions().AdvanceDurably(1))
 		for _, peer := range []core.Peer{{}, {Responded: true, LogStart: 1, LocalStart: 2}, {Responded: true, Tiered: true}} {
 			peer.Broker, peer.Kvorum = 2, true
 			f.replica.peer.Store(&peer)

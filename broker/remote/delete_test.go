@@ -38,7 +38,7 @@ func TestUndeletableSegmentsDoNotBlockLaterOnes(t *testing.T) {
 				f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
 				f.service.Purge(orders.TopicID)
 			} else {
-				_, err = f.replica.log.DeleteRecordsTo(total)
+				_, err = f.replica.log.Deletions().DeleteRecordsTo(total)
 				f.must(err)
 			}
 			time.Sleep(3 * time.Minute)
@@ -66,7 +66,7 @@ func TestFutureTimestampInTheOldestRemoteSegmentIsReported(t *testing.T) {
 		l.SetConfig(topicConfig("retention.ms", "1000"))
 		f.expect(time.Minute, 2)
 		f.expectProblem(problem.FutureTimestamps)
-		_, err = l.DeleteRecordsTo(2)
+		_, err = l.Deletions().DeleteRecordsTo(2)
 		f.must(err)
 		f.expect(time.Minute, 0)
 		f.expectProblem("")

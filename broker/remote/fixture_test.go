@@ -100,7 +100,7 @@ func (f *fixture) start() {
 			return time.Now().UnixMilli(), nil
 		},
 		DeleteLocal: func(_ kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
-			if _, err := l.DeleteVerified(verified, time.Now().UnixMilli(), true); err != nil {
+			if _, err := l.Tiering().DeleteVerified(verified, time.Now().UnixMilli(), true); err != nil {
 				f.Error(err)
 			}
 		},
@@ -165,7 +165,9 @@ func (f *fixture) expect(wait time.Duration, segments int) {
 	time.Sleep(wait)
 	synctest.Wait()
 	var known, finished, objects int
-	f.catalog.View(orders, func(c *core.Catalog) { known, finished = c.Len(), c.Usage(f.replica.log.Layout()).RemoteSegments })
+	f.catalog.View(orders, func(c *core.Catalog) {
+		known, finished = c.Len(), c.Usage(core.LogOf(f.replica.log.Tiering().Layout())).RemoteSegments
+	})
 	for o, err := range f.store.List(f.Context(), "") {
 		if f.must(err); !strings.Contains(o.Key, "kvorum/probe/") {
 			objects++
@@ -209,7 +211,7 @@ func (r *testReplica) TopicID() kafka.TopicID                 { return orders.To
 func (r *testReplica) Log() *storage.Log                      { return r.log }
 func (r *testReplica) LeaderEpoch() (kafka.LeaderEpoch, bool) { return 0, r.leads.Load() }
 func (r *testReplica) AdvanceLogStart(_ kafka.LeaderEpoch, to kafka.Offset) error {
-	return r.log.AdvanceStartDurably(to)
+	return r.log.Deletions().AdvanceDurably(to)
 }
 
 // localCatalog is the catalog of the one partition in the tests.

@@ -141,7 +141,7 @@ func (s *Service) samples(loading *bool) iter.Seq[sample] {
 			if l == nil || !l.Config().Tiered {
 				continue
 			}
-			layout := l.Outline()
+			layout := core.LogOf(l.Tiering().Outline())
 			if layout.Start == layout.End {
 				continue // An empty replica has no lineage by which to find segments.
 			}

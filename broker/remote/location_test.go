@@ -176,7 +176,7 @@ func TestLostLocationSuspendsLocalRetention(t *testing.T) {
 // restartWithSlowCatalog restarts the service, and returns shortly after the catalog has loaded. Only the first probe has run by then.
 func (f *fixture) restartWithSlowCatalog() {
 	f.stop()
-	f.replica.log.SetCopiedEnd(0, kafka.NoEpoch)
+	f.replica.log.Tiering().SetCopiedEnd(0, kafka.NoEpoch)
 	f.catalog.loading.Store(true)
 	f.start()
 	time.Sleep(2 * time.Second)

@@ -36,7 +36,7 @@ func TestDefectiveCopyIsUploadedAgainBeforeItsLocalSegmentIsDeleted(t *testing.T
 				f.replica.leads.Store(false)
 				f.must(damage(f, f.service.ownLocation(orders, defective)))
 				f.expectLocalStart(1)
-				f.replica.log.Evict(4)
+				f.replica.log.Tiering().Evict(4)
 				f.expectLocalStart(1)
 
 				f.replica.leads.Store(true)

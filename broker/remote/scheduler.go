@@ -114,7 +114,7 @@ func (s *scheduler) scan(now time.Time) {
 	for _, r := range s.cfg.Hosted() {
 		name := core.Partition{TopicPartition: r.Name(), TopicID: r.TopicID()}
 		// A log that is not open yet is tracked until the next scan, because its config is unknown.
-		if l := r.Log(); l != nil && l.Config().RemoteMode() == core.Untiered && !s.hasSegments(name) {
+		if l := r.Log(); l != nil && tasks.ModeOf(l.Config()) == core.Untiered && !s.hasSegments(name) {
 			continue
 		}
 		if next[r] = s.partitions[r]; next[r] == nil {
@@ -146,8 +146,9 @@ func (s *scheduler) poll(t *tracked, confirmed bool, now time.Time) {
 	}
 	config := l.Config()
 	f := fingerprint{
-		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.LatestEpoch(), confirmed: confirmed,
-		catalog: s.cfg.Catalogs.Version(t.name), mode: config.RemoteMode(), policy: config.RemotePolicy(), selected: l.SelectedEnd(), proven: l.ProvenStart(),
+		log: l, start: l.LogStart(), localStart: l.LocalStart(), activeBase: l.ActiveBase(), latestEpoch: l.Epochs().Latest(), confirmed: confirmed,
+		catalog: s.cfg.Catalogs.Version(t.name), mode: tasks.ModeOf(config), policy: tasks.PolicyOf(config),
+		selected: l.Tiering().SelectedEnd(), proven: l.Deletions().ProvenStart(),
 	}
 	f.copyable = min(l.LastStable(), f.activeBase)
 	f.epoch, f.leads = t.replica.LeaderEpoch()

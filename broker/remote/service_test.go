@@ -40,8 +40,8 @@ func TestSealedSegmentsAreCopiedAndReleased(t *testing.T) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
 		status, counts := f.service.Status()[0], f.service.Counts()[orders.Topic]
-		if f.replica.log.CopiedEnd() != 3 || status.CopyLagSegments != 0 || counts.CopyRequests != 3 || counts.CopyBytes != status.RemoteBytes {
-			f.Fatalf("the log is copied up to %d, with status %+v and counts %+v", f.replica.log.CopiedEnd(), status, counts)
+		if f.replica.log.Tiering().CopiedEnd() != 3 || status.CopyLagSegments != 0 || counts.CopyRequests != 3 || counts.CopyBytes != status.RemoteBytes {
+			f.Fatalf("the log is copied up to %d, with status %+v and counts %+v", f.replica.log.Tiering().CopiedEnd(), status, counts)
 		}
 		f.expectProblem("")
 	})
@@ -81,7 +81,7 @@ func TestDeletionsMakeSpaceInAFullBucket(t *testing.T) {
 		if p := f.expectProblem(problem.RemoteStorageUnavailable); !strings.Contains(p.Remedy, "full") {
 			f.Fatalf("the remedy is %q", p.Remedy)
 		}
-		_, err := f.replica.log.DeleteRecordsTo(2)
+		_, err := f.replica.log.Deletions().DeleteRecordsTo(2)
 		f.must(err)
 		f.expect(time.Second, 1)
 		f.publish(true, &record.RemoveTopicRecord{TopicID: orders.TopicID})
@@ -258,7 +258,7 @@ func TestDeletionIsRetriedUntilItIsDone(t *testing.T) {
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
 		f.store.inject(failing("delete", string(object.LogObject), bucket.ErrDenied))
-		_, err := f.replica.log.DeleteRecordsTo(2)
+		_, err := f.replica.log.Deletions().DeleteRecordsTo(2)
 		f.must(err)
 		time.Sleep(2 * time.Minute)
 		f.expectProblem(problem.RemoteDeletionFailing)
@@ -282,9 +282,9 @@ func TestDisablingDeletesAllSegments(t *testing.T) {
 func (f *fixture) inheritSegment() {
 	f.stop()
 	f.produce(1, 10)
-	segment, _ := core.Leader{Log: f.replica.log.Layout(), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
+	segment, _ := core.Leader{Log: core.LogOf(f.replica.log.Tiering().Layout()), Catalog: new(core.Catalog), CatalogCurrent: true}.NextCopy(time.Now().UnixMilli())
 	segment.ID, segment.Custom = core.SegmentID{1}, object.CustomPrefix("old/")
-	sealed, err := f.replica.log.LendSegment(0)
+	sealed, err := f.replica.log.Tiering().LendSegment(0)
 	f.must(err)
 	defer sealed.Release()
 	_, err = object.Upload(f.Context(), f.store, object.Source{Partition: orders, Segment: segment, Log: sealed}, object.Options{Prefix: "old/", ChunkSize: 1024})
@@ -372,7 +372,7 @@ func TestCopyQuotaLimitsTheRate(t *testing.T) {
 		f.service.Tune(config.RemoteTuning{CopierThreads: 1, CopyBytesPerSecond: 50_000})
 		f.produce(2, 900_000)
 		time.Sleep(30 * time.Second)
-		if copied := f.replica.log.CopiedEnd(); copied != 1 {
+		if copied := f.replica.log.Tiering().CopiedEnd(); copied != 1 {
 			f.Fatalf("%d segments were copied after 30 seconds", copied)
 		}
 		f.expect(15*time.Second, 2)
@@ -397,13 +397,13 @@ func TestLeaderRestoresTheLostEpochsOfRemoteRecords(t *testing.T) {
 		l := f.replica.log
 		f.produce(3, 10)
 		f.expect(time.Second, 3)
-		l.Evict(3)
+		l.Tiering().Evict(3)
 		f.expect(time.Second, 3)
-		if replaced, err := l.ReplaceEpochs(l.Outline().Epochs, []kafka.EpochStart{{Start: 3}}); !replaced || l.LocalStart() != 3 {
+		if replaced, err := l.ReplaceEpochs(l.Epochs().All(), []kafka.EpochStart{{Start: 3}}); !replaced || l.LocalStart() != 3 {
 			f.Fatalf("got %v and local start offset %d", err, l.LocalStart())
 		}
-		if f.expect(time.Minute, 3); l.EpochAt(0) != 0 {
-			f.Fatalf("got the epochs %v", l.Outline().Epochs)
+		if f.expect(time.Minute, 3); l.Epochs().At(0) != 0 {
+			f.Fatalf("got the epochs %v", l.Epochs().All())
 		}
 		f.expectProblem("")
 	})

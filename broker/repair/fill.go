@@ -158,7 +158,7 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 	p.Reset()
 	f := &filling{patch: p, lossless: map[string]core.Compaction{}, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
-		EverCleaned: a.log.DeletionNote().Purge.ID != 0,
+		EverCleaned: a.log.Deletions().Note().Purge.ID != 0,
 	}}
 	aborted, lost, err := a.log.RecordedAborts(p.From, p.To)
 	f.aborted, f.indexLost, f.AbortsUnknown = aborted, lost, err != nil

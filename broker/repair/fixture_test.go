@@ -15,6 +15,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/setaside"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -91,7 +92,7 @@ func (r *replica) Logs() []*storage.Log                                 { return
 func (r *replica) LeaderLog(kafka.TopicPartition) (*storage.Log, error) { return r.log, nil }
 
 func (r *replica) SetAside(t storage.Tail) error {
-	a, err := storage.NewSetAsideStore(r.options.FS).Add(t, true, testNow)
+	a, err := setaside.NewStore(r.options.FS).Add(t, true, testNow)
 	r.setAside += a.Bytes
 	return err
 }
@@ -148,14 +149,14 @@ func (p partition) heal() {
 		for _, r := range p {
 			r.scrub()
 			r.retry()
-			after += fmt.Sprint(r.log.Corruptions())
+			after += fmt.Sprint(r.log.Corruptions().All())
 		}
 	}
 }
 
 func (r *replica) scrub() {
 	for at := r.log.LogStart(); at < r.log.LogEnd(); at++ {
-		must(r.t, r.log.Inspect(at, 0))
+		must(r.t, r.log.Corruptions().Inspect(at, 0))
 	}
 }
 

@@ -76,7 +76,7 @@ func (r *replica) forceSkip(want string) {
 	if got, err := r.Skip(ctx, orders, 0, math.MaxInt64, SkipOptions{}); err == nil || !strings.Contains(err.Error(), "--force") {
 		r.t.Fatalf("without force: skipped %v, %v", got, err)
 	}
-	if next, err := r.Resolve(ctx, r.log, r.log.Corruption().From); err == nil {
+	if next, err := r.Resolve(ctx, r.log, r.log.Corruptions().First().From); err == nil {
 		r.t.Fatalf("a coordinator continues at offset %d", next)
 	}
 	planned, err := r.Skip(ctx, orders, 0, math.MaxInt64, SkipOptions{Force: true, DryRun: true})
@@ -90,7 +90,7 @@ func (r *replica) forceSkip(want string) {
 			r.t.Fatalf("confirmed %v: skipped %v and set aside %d bytes, %v", confirmed, got, r.setAside-before, err)
 		}
 	}
-	if !r.log.DeletionNote().Overcompacted() {
+	if !r.log.Deletions().Note().Overcompacted() {
 		r.t.Fatalf("the log has not stored the loss")
 	}
 }
@@ -153,7 +153,7 @@ func TestIdenticalBatchOfALossyCopyNeedsNoForce(t *testing.T) {
 	p[2].down = true
 	p[0].corruptAndScrub(6)
 	p[0].retry()
-	if p[0].expectKeys("abcdefghijkl"); p[0].log.DeletionNote().Overcompacted() {
+	if p[0].expectKeys("abcdefghijkl"); p[0].log.Deletions().Note().Overcompacted() {
 		t.Error("the log has stored a loss")
 	}
 }
@@ -179,7 +179,7 @@ func TestRepairDoesNotCombineAValueWithItsPurgedTombstone(t *testing.T) {
 		r.corruptAndScrub(0, 2, 3)
 		a := &attempt{log: r.log, own: core.Compaction{Known: true, Cleaned: 6}, failures: map[string]error{}, skip: core.Range{To: 6}, force: lossy}
 		a.sources = []Source{{Name: "uncompacted", Read: p[2].serve}, {Name: "purged", Read: p[1].serve}}
-		segment, err := r.log.BeginRepair(t.Context(), 0, testNow)
+		segment, err := r.log.Corruptions().BeginRepair(t.Context(), 0, testNow)
 		must(t, err)
 		f, err := a.fill(t.Context(), segment.Patches[0])
 		must(t, err)

@@ -35,7 +35,7 @@ func TestSkipRebuildsTheProducerState(t *testing.T) {
 		r.stop()
 		r.options.FS = crashed
 		r.start()
-		if p.heal(); r.log.CheckProducers() == nil {
+		if p.heal(); r.log.Producers().Check() == nil {
 			t.Fatal("the producer state is served although two markers are corrupt")
 		}
 		_, err := r.Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{})
@@ -48,7 +48,7 @@ func TestSkipRebuildsTheProducerState(t *testing.T) {
 			continue
 		}
 		must(t, err)
-		must(t, r.log.CheckProducers())
+		must(t, r.log.Producers().Check())
 		aborted, err := r.log.AbortedTransactions(0, 6)
 		if err != nil || len(aborted) != 1 || aborted[0].First != 2 || r.log.LastStable() != kafka.Offset(6) {
 			t.Errorf("got aborted transactions %v, %v and last stable offset %d", aborted, err, r.log.LastStable())

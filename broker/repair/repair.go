@@ -100,8 +100,8 @@ func (r *Repairer) Run(ctx context.Context) {
 func (r *Repairer) RepairAll(ctx context.Context) {
 	corrupt := map[segmentKey]bool{}
 	for _, l := range r.cfg.Replicas.Logs() {
-		_ = l.ResumeProducers() // Retention may have deleted the corrupt range. The log reports its own failure.
-		if key := snapshotKey(l); l.NeedsRemoteSnapshot() {
+		_ = l.Producers().Resume() // Retention may have deleted the corrupt range. The log reports its own failure.
+		if key := snapshotKey(l); l.Tiering().NeedsSnapshot() {
 			if corrupt[key] = true; r.due(key) {
 				r.trySnapshot(ctx, l)
 			}
@@ -126,7 +126,7 @@ func (r *Repairer) due(key segmentKey) bool {
 
 // segmentsOf returns the base offsets of the segments that have a selected corrupt range.
 func segmentsOf(l *storage.Log, selected func(storage.Corruption) bool) (bases []kafka.Offset) {
-	for _, c := range l.Corruptions() {
+	for _, c := range l.Corruptions().All() {
 		if selected(c) {
 			bases = append(bases, c.Segment)
 		}
@@ -183,7 +183,7 @@ func (r *Repairer) repair(ctx context.Context, a *attempt, base kafka.Offset, dr
 		return nil, false, err
 	}
 	defer closeSources()
-	segment, err := a.log.BeginRepair(ctx, base, a.nowMs)
+	segment, err := a.log.Corruptions().BeginRepair(ctx, base, a.nowMs)
 	if err != nil {
 		return nil, false, err
 	}

@@ -38,8 +38,8 @@ func TestEveryFlippedHeaderBit(t *testing.T) {
 			if rest, _ := p[1].consume(from); !bytes.HasPrefix(rest, got) || err == nil && len(got) < len(rest) {
 				t.Fatalf("bit %d at offset %d: a consumer from offset %d has received wrong batches, and error %v", bit, at, from, err)
 			}
-			must(t, r.log.Inspect(at, 0))
-			if r.retry(); r.log.Corruption() != nil || !bytes.Equal(r.content(), want) {
+			must(t, r.log.Corruptions().Inspect(at, 0))
+			if r.retry(); r.log.Corruptions().First() != nil || !bytes.Equal(r.content(), want) {
 				t.Fatalf("bit %d at offset %d is not repaired: %+v", bit, at, r.Status().Open)
 			}
 		}
@@ -203,8 +203,8 @@ func TestBatchInsideARecordIsNotMistakenForTheNextBatch(t *testing.T) {
 	p.append(b.AppendTo(nil, 0, 0))
 	p.fill(2)
 	p[0].edit(p[0].locate(0), func(b []byte) { clear(b[:20]) })
-	if p[0].scrub(); len(p[0].log.Corruptions()) != 1 || p[0].log.Corruption().To != 2 {
-		t.Errorf("got %+v, want the offsets up to 2", p[0].log.Corruptions())
+	if p[0].scrub(); len(p[0].log.Corruptions().All()) != 1 || p[0].log.Corruptions().First().To != 2 {
+		t.Errorf("got %+v, want the offsets up to 2", p[0].log.Corruptions().All())
 	}
 }
 

@@ -21,12 +21,12 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 		return Reply{Answer: core.Lacks, Next: l.LocalStart()}, nil
 	}
 	maxBytes = max(maxBytes, 0)
-	if _, known := l.CorruptionAt(from); !known {
-		if err := l.Inspect(from, int64(min(maxBytes, maxInspectedBytes))); err != nil {
+	if _, known := l.Corruptions().At(from); !known {
+		if err := l.Corruptions().Inspect(from, int64(min(maxBytes, maxInspectedBytes))); err != nil {
 			return reply, err
 		}
 	}
-	if c, corrupt := l.CorruptionAt(from); corrupt {
+	if c, corrupt := l.Corruptions().At(from); corrupt {
 		return Reply{Answer: core.Lacks, Next: c.To}, nil
 	}
 	answer, end := core.Intact, l.HighWatermark()
@@ -36,7 +36,7 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	if gap, ok := l.Gap(); ok {
 		end = min(end, gap)
 	}
-	for _, c := range l.Corruptions() {
+	for _, c := range l.Corruptions().All() {
 		if c.From > from && c.To > c.From {
 			end = min(end, c.From)
 		}
@@ -59,13 +59,13 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	}
 	defer s.Release()
 	reply.Records, err = s.AppendTo(nil)
-	note := l.DeletionNote() // Compaction may have run during the read.
+	note := l.Deletions().Note() // Compaction may have run during the read.
 	reply.Compaction.Purged, reply.Compaction.Basis = note.Purge.End, note.Compaction
 	return reply, err
 }
 
 // compactionOf returns how far a local log has been compacted. A log purges only what it has compacted in an earlier round.
 func (r *Repairer) compactionOf(l *storage.Log) core.Compaction {
-	purged := l.DeletionNote().Purge.End
+	purged := l.Deletions().Note().Purge.End
 	return core.Compaction{Known: true, Cleaned: max(r.cfg.Dirs.Cleaned(l), purged), Purged: purged}
 }

@@ -86,17 +86,17 @@ func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, force 
 		return err
 	}
 	boundaries := append(slices.Collect(maps.Keys(markers)), r.To)
-	for _, e := range l.Outline().Epochs {
+	for _, e := range l.Epochs().All() {
 		boundaries = append(boundaries, e.Start)
 	}
 	slices.Sort(boundaries)
 	for at := r.From; at < r.To; at = f.patch.Next {
 		var v batch.View
 		if m, ok := markers[at]; ok {
-			v = batch.AppendEndTxn(nil, at, l.EpochAt(at), nowMs, m)
+			v = batch.AppendEndTxn(nil, at, l.Epochs().At(at), nowMs, m)
 		} else {
 			next, _ := slices.BinarySearch(boundaries, at+1)
-			v = batch.AppendEmpty(nil, at, boundaries[next], l.EpochAt(at))
+			v = batch.AppendEmpty(nil, at, boundaries[next], l.Epochs().At(at))
 		}
 		if err := f.add(v, nil); err != nil {
 			return err
@@ -108,8 +108,8 @@ func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, force 
 // markersIn returns the markers that a lost range must have. The transaction index has the aborts. Any other transaction that is open before the range and
 // no longer open was committed, or is aborted if the index is lost too. While the producer state is unknown, a transaction without a later marker stays open.
 func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Range, force bool) (map[kafka.Offset]batch.EndTxn, error) {
-	open := l.OpenTransactions() // It is read first, so that the index has every transaction that has been aborted since.
-	unknown := l.CheckProducers() != nil
+	open := l.Producers().Open() // It is read first, so that the index has every transaction that has been aborted since.
+	unknown := l.Producers().Check() != nil
 	_, unverified := l.AbortedTransactions(r.From, l.LogEnd())
 	aborted, indexLost, err := l.RecordedAborts(r.From, l.LogEnd())
 	if err != nil {
@@ -157,7 +157,7 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 // nextMarker returns the offset of a producer's first intact marker from an offset on, or the log end offset.
 func nextMarker(ctx context.Context, l *storage.Log, id kafka.ProducerID, at kafka.Offset) (_ kafka.Offset, found bool, _ error) {
 	for end := l.LogEnd(); at < end && ctx.Err() == nil; {
-		if c, corrupt := l.CorruptionAt(at); corrupt {
+		if c, corrupt := l.Corruptions().At(at); corrupt {
 			at = c.To
 			continue
 		}

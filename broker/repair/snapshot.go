@@ -37,7 +37,7 @@ func (r *Repairer) trySnapshot(ctx context.Context, l *storage.Log) {
 func (r *Repairer) CannotRestoreSnapshot(l *storage.Log) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return l.NeedsRemoteSnapshot() && r.segments[snapshotKey(l)] != nil
+	return l.Tiering().NeedsSnapshot() && r.segments[snapshotKey(l)] != nil
 }
 
 func (r *Repairer) restoreSnapshot(ctx context.Context, l *storage.Log) error {
@@ -47,7 +47,7 @@ func (r *Repairer) restoreSnapshot(ctx context.Context, l *storage.Log) error {
 	}
 	defer closeSources()
 	bucket := slices.IndexFunc(sources, func(s Source) bool { return s.Snapshot != nil })
-	return l.RestoreRemoteSnapshot(storage.RemoteRecords{
+	return l.Tiering().RestoreSnapshot(storage.RemoteRecords{
 		Snapshot: func(until kafka.Offset) ([]byte, kafka.Offset, error) {
 			if bucket < 0 {
 				return nil, 0, errors.New("tiered storage is disabled")
@@ -67,7 +67,7 @@ func (r *Repairer) snapshotProblems() (all []problem.Problem) {
 		return nil
 	}
 	for _, l := range r.cfg.Replicas.Logs() {
-		if l.NeedsRemoteSnapshot() {
+		if l.Tiering().NeedsSnapshot() {
 			all = append(all, problem.Problem{
 				Kind: problem.LogCorrupt, Partitions: []string{l.Partition().String()},
 				Summary: fmt.Sprintf("broker %d is restoring a lost producer snapshot from remote storage", r.cfg.Self),

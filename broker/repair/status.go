@@ -78,7 +78,7 @@ func (r *Repairer) Status() (s Status) {
 func (r *Repairer) damagesOf(l *storage.Log) (all []Damage) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, c := range l.Corruptions() {
+	for _, c := range l.Corruptions().All() {
 		d := Damage{c, Verdict{State: Repairing}}
 		if p := r.segments[segmentKey{l, c.Segment}]; p != nil && p.verdicts[c.From].State != "" {
 			d.Verdict = p.verdicts[c.From]
@@ -184,7 +184,7 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 			log.Info("repaired corrupt records", "first_offset", f.patch.From, "last_offset", f.patch.To-1, "bytes", f.patch.Size)
 		}
 	}
-	for _, c := range key.log.Corruptions() {
+	for _, c := range key.log.Corruptions().All() {
 		if failure != nil && c.Segment == key.base {
 			verdicts[c.From] = Verdict{State: Waiting, Reason: failure.Error()}
 		}

@@ -102,9 +102,9 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 			to, p.Log().HighWatermark())
 	}
 	if p.tiered(p.Log()) { // A crash must not bring back offsets whose remote segments are about to be deleted.
-		err = p.Log().AdvanceStartDurably(to)
+		err = p.Log().Deletions().AdvanceDurably(to)
 	} else {
-		_, err = p.Log().DeleteRecordsTo(to)
+		_, err = p.Log().Deletions().DeleteRecordsTo(to)
 	}
 	if err != nil {
 		return nil, 0, ps.failed(p, err)

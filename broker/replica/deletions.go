@@ -11,14 +11,14 @@ import (
 
 // readForReplica is readLog for a follower or a repair copy, which also exchange notes with the leader. The caller must hold role.
 func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPartition, maxBytes int, minOne bool) (FetchResult, error) {
-	before := l.DeletionNote().Purge
+	before := l.Deletions().Note().Purge
 	r, err := p.readLog(o, in, maxBytes, minOne)
 	if err != nil && errcode.CodeOf(err) != errcode.OffsetOutOfRange || r.Diverging.Epoch != kafka.NoEpoch {
 		return r, err
 	}
 	var lesson deletion.Lesson
 	if err == nil && in.Offset < r.HighWatermark && in.MaxBytes > 0 { // A replica that accepts no records is not catching up.
-		l.RecordLaggingFetch(in.Offset, p.owner.nowMs())
+		l.Deletions().RecordLaggingFetch(in.Offset, p.owner.nowMs())
 	}
 	if !o.isFollower() {
 		p.allowSkip(r.HighWatermark)
@@ -30,9 +30,9 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 			return r, err
 		}
 	}
-	if note := l.DeletionNote().Reply(before, lesson); note.LeaderSends(in.Offset, in.LogStart, in.Note != nil) {
+	if note := l.Deletions().Note().Reply(before, lesson); note.LeaderSends(in.Offset, in.LogStart, in.Note != nil) {
 		if in.Note != nil && in.Note.Compaction.Awaits(note.Compaction, in.Offset) {
-			note.Awaited = in.Note.Compaction.PresenceIn(l.EpochEnd(in.Note.Compaction.Epoch))
+			note.Awaited = in.Note.Compaction.PresenceIn(l.Epochs().End(in.Note.Compaction.Epoch))
 		}
 		r.Note = new(note)
 	}
@@ -50,9 +50,9 @@ func (p *Partition) allowSkip(to kafka.Offset) {
 
 // learnAsLeader applies a follower's note. The caller must hold role.
 func (p *Partition) learnAsLeader(l *storage.Log, note deletion.Note) (deletion.Lesson, error) {
-	before := l.ProvenStart()
-	lesson, err := l.LearnDeletions(note, deletion.FromFollower)
-	if l.ProvenStart() != before {
+	before := l.Deletions().ProvenStart()
+	lesson, err := l.Deletions().Learn(note, deletion.FromFollower)
+	if l.Deletions().ProvenStart() != before {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.changed() // The other followers need the proof too.
@@ -62,7 +62,7 @@ func (p *Partition) learnAsLeader(l *storage.Log, note deletion.Note) (deletion.
 
 // settleStart ends the doubt about a leader's log start offset if no replica has earlier records.
 func (p *Partition) settleStart() {
-	if l := p.Log(); l == nil || !l.DeletionNote().InDoubt() && l.PrefixGap() == deletion.NoGap {
+	if l := p.Log(); l == nil || !l.Deletions().Note().InDoubt() && l.Deletions().PrefixGap() == deletion.NoGap {
 		return
 	}
 	p.role.RLock()
@@ -73,5 +73,5 @@ func (p *Partition) settleStart() {
 		lowest = p.leader.LowestStart(l.LogStart())
 	}
 	p.mu.Unlock()
-	_ = l.SettleStart(lowest) // A failure takes the log offline and is reported there.
+	_ = l.Deletions().Settle(lowest) // A failure takes the log offline and is reported there.
 }

@@ -19,7 +19,7 @@ func (w *world) reopen(p *Partition) {
 	}
 	l, err := storage.Open(storage.Options{
 		Partition: old.Partition(), TopicID: old.TopicID(), Dir: old.Dir(), Files: storage.NewFiles(w.fs, openFiles), Config: old.Config(),
-		HighWatermark: old.HighWatermark(), Lost: func(storage.Loss) {},
+		HighWatermark: old.HighWatermark(), DetectLoss: true,
 	})
 	if err != nil {
 		w.t.Fatal(err)
@@ -34,7 +34,7 @@ func TestReopenedLeaderKeepsAnEpochWithoutRecords(t *testing.T) {
 	w.publish(elect("a", 0, self))
 	p := w.led("a")
 	w.reopen(p)
-	if epoch, err := p.Log().LatestEpoch(), p.CheckOnline(); epoch != 1 || err != nil {
+	if epoch, err := p.Log().Epochs().Latest(), p.CheckOnline(); epoch != 1 || err != nil {
 		t.Errorf("got the epoch %d and the error %v", epoch, err)
 	}
 }

@@ -334,7 +334,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	case toLogEnd:
 		return r, p.Log().LogEnd(), nil
 	case toLastStable:
-		return r, r.LastStable, p.Log().CheckProducers()
+		return r, r.LastStable, p.Log().Producers().Check()
 	default:
 		return r, core.ReadableTo(r.HighWatermark, p.Log().LogEnd()), nil
 	}
@@ -372,12 +372,12 @@ func (p *Partition) rejectFollower(l *core.Leader, o *FetchOptions, in *FetchPar
 
 // diverging returns the diverging epoch for a reader whose last record has epoch LastEpoch (Partition.readRecords in Apache Kafka, KIP-595).
 func (p *Partition) diverging(o *FetchOptions, in *FetchPartition) (kafka.EpochOffset, error) {
-	epoch, end := p.Log().EpochEnd(in.LastEpoch)
+	epoch, end := p.Log().Epochs().End(in.LastEpoch)
 	if epoch == kafka.NoEpoch || end == kafka.NoOffset {
 		return noDivergence, errcode.New(errcode.OffsetOutOfRange, "partition %s has no leader epoch at or below the last fetched epoch %d",
 			p.name, in.LastEpoch)
 	}
-	if err := p.Log().CheckEpochEnd(end, in.Offset); err != nil {
+	if err := p.Log().Corruptions().CheckEpochEnd(end, in.Offset); err != nil {
 		p.noteBlockedFollower(o.Replica)
 		return noDivergence, err
 	}

@@ -67,7 +67,7 @@ func TestFollowerReportsACorruptBatchToTheLeader(t *testing.T) {
 			if end := p.Log().LogEnd(); end != at {
 				t.Errorf("the follower's log ends at offset %d, want %d", end, at)
 			}
-			if _, known := log.CorruptionAt(at); !known {
+			if _, known := log.Corruptions().At(at); !known {
 				t.Error("the leader does not know of the corruption")
 			}
 		})

@@ -97,7 +97,7 @@ func (p *Partition) do(d core.LogChange, records []byte) error {
 		p.followerLogChanged(len(records), d.HighWatermark, d.Restart || d.Truncate)
 	})
 	if d.Rebuild {
-		if l.DeletionNote().Overcompacted() || d.Note == nil {
+		if l.Deletions().Note().Overcompacted() || d.Note == nil {
 			p.owner.logger.Warn("follower was compacted beyond a truncation, rebuilding it", "partition", p.name, "log_end", before)
 		} else {
 			p.owner.logger.Warn("follower may have missed tombstones or transaction markers, rebuilding it", "partition", p.name, "log_end", before,

@@ -17,7 +17,7 @@ func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b produce
 	if err := p.CheckLeader(kafka.NoEpoch); err != nil {
 		return 0, err
 	}
-	return p.Log().Guard(b, ps.clock.Now().UnixMilli())
+	return p.Log().Producers().Guard(b, ps.clock.Now().UnixMilli())
 }
 
 // Leader returns the leader of a partition in the latest image, or kafka.NoLeader if it has none. It returns false if the partition does not exist.

@@ -30,7 +30,7 @@ func (p *Partition) overcompacted() bool { return p.overcompactedAnd((*core.Foll
 
 func (p *Partition) overcompactedAnd(condition func(*core.Follower, deletion.Note) bool) bool {
 	l := p.Log()
-	return l != nil && l.DeletionNote().Overcompacted() && p.followerIs(func(f *core.Follower) bool { return condition(f, l.DeletionNote()) })
+	return l != nil && l.Deletions().Note().Overcompacted() && p.followerIs(func(f *core.Follower) bool { return condition(f, l.Deletions().Note()) })
 }
 
 // leaveISRIfOvercompacted makes the replica ineligible until it has been rebuilt. Its log may end where the leader's does, so it need not fall out of sync.
@@ -44,7 +44,7 @@ func (p *Partition) leaveISRIfOvercompacted() {
 // missesPrefix reports whether another replica retains records that this replica must fetch again.
 func (p *Partition) missesPrefix() bool {
 	l := p.Log()
-	return l != nil && l.PrefixGap() == deletion.MissingPrefix
+	return l != nil && l.Deletions().PrefixGap() == deletion.MissingPrefix
 }
 
 // departure describes a replica that a reassignment removes. before is the partition's state in the previous image.
@@ -65,7 +65,7 @@ func (ps *Partitions) departure(tp kafka.TopicPartition, before *image.Partition
 	retainsMore := l != nil && p.follower != nil && p.follower.RetainsMore(l.LogStart())
 	d.CatchingUp = slices.Contains(before.Adding, ps.self) && p.follower != nil && p.follower.CatchingUp()
 	p.mu.Unlock()
-	d.Claimed = retainsMore || l != nil && l.Claimed()
+	d.Claimed = retainsMore || l != nil && l.Deletions().Claimed()
 	return d
 }
 
@@ -99,7 +99,7 @@ func (p *Partition) resignForPrefix(ctx context.Context) error {
 
 func (p *Partition) awaitsPrefixHolder(isr []kafka.BrokerID) bool {
 	l := p.Log()
-	return l != nil && core.AwaitsPrefixHolder(p.owner.self, p.resignedAt, l.DeletionNote().State, isr)
+	return l != nil && core.AwaitsPrefixHolder(p.owner.self, p.resignedAt, l.Deletions().Note().State, isr)
 }
 
 // IncompleteProblems reports the replicas that lack a prefix or wait for a rebuild.
@@ -132,9 +132,9 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 		case l == nil:
 		case p.stale():
 			rebuilding.Partitions = append(rebuilding.Partitions, p.name.String())
-		case l.PrefixGap() == deletion.MissingPrefix:
+		case l.Deletions().PrefixGap() == deletion.MissingPrefix:
 			missing.Partitions = append(missing.Partitions, p.name.String())
-		case l.PrefixGap() == deletion.ShorterDefaults:
+		case l.Deletions().PrefixGap() == deletion.ShorterDefaults:
 			shorter.Partitions = append(shorter.Partitions, p.name.String())
 		}
 	}

@@ -17,7 +17,7 @@ func (ps *Partitions) Load(tp kafka.TopicPartition, size int64) (topic kafka.Top
 	r = load.Replica{Partition: tp.Partition, Bytes: size}
 	// The config of the new replica's broker decides where it starts. This assumes that all brokers have the same value.
 	if l := p.Log(); l != nil && p.tiered(l) && ps.client.FromLastTiered.Load() {
-		r.SkippedBytes = min(l.CopiedSize(), size)
+		r.SkippedBytes = min(l.Tiering().CopiedSize(), size)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

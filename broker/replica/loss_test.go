@@ -98,7 +98,7 @@ func TestFollowerThatRestartsAtTheLogStartProvesNoLoss(t *testing.T) {
 	w := newWorld(t)
 	w.publish(topic("a"), partition("a", 0, self, other), isr("a", 0, self))
 	w.mustProduce("a", 3)
-	if _, err := w.led("a").Log().DeleteRecordsTo(3); err != nil {
+	if _, err := w.led("a").Log().Deletions().DeleteRecordsTo(3); err != nil {
 		t.Fatal(err)
 	}
 	wantCode(t, w.follow(other, from("a", 0, 0)).Err, errcode.OffsetOutOfRange)

@@ -4,6 +4,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/errcode"
@@ -36,7 +37,7 @@ func (p *Partition) CheckMirrorAppend(bytes int, epoch kafka.LeaderEpoch, origin
 	if _, _, err := p.mayAppend(AppendOptions{Acks: acksAll, LeaderEpoch: epoch, EvenIfReadOnly: true}); err != nil {
 		return err
 	}
-	if err := p.Log().CheckProducers(); err != nil { // The mirror derives markers from the open transactions.
+	if err := p.Log().Producers().Check(); err != nil { // The mirror derives markers from the open transactions.
 		return err
 	}
 	return p.checkDiskSpace(origin, bytes)
@@ -90,5 +91,5 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 
 // mayHaveBeenRecopied reports whether a mirror may have replaced the partition's log with one that starts earlier. A tiered log is never copied again.
 func (p *Partition) mayHaveBeenRecopied() bool {
-	return !p.Log().MayBeTiered() && p.owner.EverMirrored(p.topicID, p.name.Partition)
+	return p.Log().Tiering().State() == tier.Local && p.owner.EverMirrored(p.topicID, p.name.Partition)
 }

@@ -263,7 +263,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 		t.Fatal(err, p.Log().LogEnd())
 	}
 	w.advance()
-	if future, err := w.dirs.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.LatestEpoch() != 1 {
+	if future, err := w.dirs.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.Epochs().Latest() != 1 {
 		t.Fatal("the future log was not truncated", err)
 	}
 	if a, _ := w.onlyCopy(); a.Committed || a.StartOffset != 5 || a.EndOffset != 10 {
@@ -271,7 +271,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 	}
 	w.publish(in("orders", 0, second.ID, kafka.DirectoryID{0: 8, 1: byte(other)}))
 	w.advance()
-	if w.home("orders") != second.ID || p.Log().LogEnd() != 6 || p.Log().LatestEpoch() != 1 {
+	if w.home("orders") != second.ID || p.Log().LogEnd() != 6 || p.Log().Epochs().Latest() != 1 {
 		t.Fatal("the logs were not swapped", w.home("orders"), p.Log().LogEnd())
 	}
 }
@@ -284,7 +284,7 @@ func TestLogStartIsLoweredDuringMove(t *testing.T) {
 	w.publish(elect("orders", 0, other))
 	p := w.ps.known(tp("orders", 0))
 	p.Log().SetHighWatermark(5)
-	if _, err := p.Log().DeleteRecordsTo(5); err != nil {
+	if _, err := p.Log().Deletions().DeleteRecordsTo(5); err != nil {
 		t.Fatal(err)
 	}
 	w.move("orders", second.Path)

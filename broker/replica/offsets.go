@@ -60,7 +60,7 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	highWatermark, end := p.Log().HighWatermark(), p.Log().LogEnd()
 	if q.Consumer {
 		if end = highWatermark; q.Isolation == ReadCommitted {
-			if err := p.Log().CheckProducers(); err != nil && q.TimestampMs != Earliest {
+			if err := p.Log().Producers().Check(); err != nil && q.TimestampMs != Earliest {
 				return noOffsetResult, err
 			}
 			end = p.Log().LastStable()
@@ -101,7 +101,7 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 
 // offsetIn returns an offset with its leader epoch.
 func offsetIn(l *storage.Log, offset kafka.Offset) OffsetResult {
-	return OffsetResult{Offset: offset, TimestampMs: noTimestamp, Epoch: l.EpochAt(offset)}
+	return OffsetResult{Offset: offset, TimestampMs: noTimestamp, Epoch: l.Epochs().At(offset)}
 }
 
 // listOffsetEpoch returns the leader epoch in which the partition serves q and, if this replica is the leader, the start offset of that epoch.
@@ -130,8 +130,8 @@ func (p *Partition) EpochEnd(current, wanted kafka.LeaderEpoch) (kafka.EpochOffs
 	if err != nil {
 		return noDivergence, err
 	}
-	epoch, end := p.Log().EpochEnd(wanted)
-	if err := p.Log().CheckEpochEnd(end, end); err != nil {
+	epoch, end := p.Log().Epochs().End(wanted)
+	if err := p.Log().Corruptions().CheckEpochEnd(end, end); err != nil {
 		return noDivergence, err
 	}
 	return kafka.EpochOffset{Epoch: epoch, Offset: end}, nil

@@ -69,7 +69,7 @@ func TestLogsAreOpenedOnDemand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if epoch, leads := p.LeaderEpoch(); epoch != 2 || !leads || p.Log().Config().RetentionMs != 4711 || p.Log().LatestEpoch() != 2 {
+	if epoch, leads := p.LeaderEpoch(); epoch != 2 || !leads || p.Log().Config().RetentionMs != 4711 || p.Log().Epochs().Latest() != 2 {
 		t.Errorf("opened with epoch %d (%t), %+v", epoch, leads, p.Log().Config())
 	}
 }

@@ -93,7 +93,7 @@ func TestRebuildFromAnOvercompactedLeaderHappensOnceAndKeepsTheOldLog(t *testing
 	w.truncateLeader(t, 61)
 	w.repairs.repairAll(t.Context())
 	w.restart(t, false)
-	if w.sync(t); w.replica(t).stale() || !w.replica(t).Log().DeletionNote().Overcompacted() {
+	if w.sync(t); w.replica(t).stale() || !w.replica(t).Log().Deletions().Note().Overcompacted() {
 		t.Error("the copy does not share the leader's loss")
 	}
 	for _, a := range w.follower.ps.truncationGuard.List() {
@@ -125,7 +125,7 @@ func TestCopyOfACompactedLogReliesOnTheSameRecords(t *testing.T) {
 			must(t, follower.AppendCompacted(l, deletion.Compaction{End: 100}, deletion.Unchecked, at(69, 0), 100, 1000))
 			must(t, follower.AppendCompacted(l, deletion.Compaction{}, deletion.Unchecked, at(79, test.epoch), test.committed, 1000))
 			must(t, l.TruncateTo(test.truncateTo))
-			if got := l.DeletionNote().Overcompacted(); got != test.want {
+			if got := l.Deletions().Note().Overcompacted(); got != test.want {
 				t.Errorf("overcompacted: %t", got)
 			}
 		})
@@ -210,8 +210,8 @@ func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
 func TestUnfinishedCopyThatIsElectedIsOvercompacted(t *testing.T) {
 	w := newPair(t)
 	l := w.replica(t).Log()
-	must(t, l.InheritCompaction(deletion.Compaction{End: 100}, deletion.Unchecked, someRecords(1), 100))
-	if w.publish(elect("orders", 0, self)); !l.DeletionNote().Overcompacted() {
+	must(t, l.Deletions().InheritCompaction(deletion.Compaction{End: 100}, deletion.Unchecked, someRecords(1), 100))
+	if w.publish(elect("orders", 0, self)); !l.Deletions().Note().Overcompacted() {
 		t.Error("the leader has not recorded the loss")
 	}
 }
@@ -226,13 +226,13 @@ func TestLeaderReportsWhetherItHasTheAwaitedRecords(t *testing.T) {
 		c := w.openRepair(t, core.CopyAsConsumer)
 		c.fetch(t)
 		for _, l := range []*storage.Log{p.Log(), c.log} {
-			must(t, l.InheritCompaction(deletion.Compaction{End: end}, deletion.Unchecked, someRecords(1), end))
+			must(t, l.Deletions().InheritCompaction(deletion.Compaction{End: end}, deletion.Unchecked, someRecords(1), end))
 		}
-		for !c.ready && !c.log.DeletionNote().Overcompacted() {
+		for !c.ready && !c.log.Deletions().Note().Overcompacted() {
 			c.fetch(t)
 		}
 		w.sync(t)
-		if own, copied := p.Log().DeletionNote().Overcompacted(), c.log.DeletionNote().Overcompacted(); own != want || copied != want {
+		if own, copied := p.Log().Deletions().Note().Overcompacted(), c.log.Deletions().Note().Overcompacted(); own != want || copied != want {
 			t.Errorf("compaction end %d: the log is overcompacted: %t, and the copy: %t", end, own, copied)
 		}
 	}
@@ -257,7 +257,7 @@ func TestRangeRepairInheritsALossOnlyFromTheLastSource(t *testing.T) {
 			compactUncheckpointed(t, source)
 			test.before(t, w)
 			w.corruptBatch(t, 60, 70, 0xff, 0xff)
-			must(t, l.Inspect(60, 0))
+			must(t, l.Corruptions().Inspect(60, 0))
 			repairer := w.follower.ps.repairer
 			_, err := repairer.Resolve(t.Context(), l, 60)
 			if _, waits := repairer.Find(l, func(d repair.Damage) bool { return d.State == repair.Waiting }); waits != test.loss || waits != (err != nil) {
@@ -267,9 +267,9 @@ func TestRangeRepairInheritsALossOnlyFromTheLastSource(t *testing.T) {
 				ISR: []kafka.BrokerID{other, self}, Directories: []kafka.DirectoryID{directoryOf(other), directory}})
 			_, err = repairer.Resolve(t.Context(), l, 60)
 			must(t, err)
-			got, theirs := l.DeletionNote().Compaction, source.DeletionNote().Compaction
-			if l.Corruption() != nil || (got.LossID != theirs.LossID && got.LossEnd > 60) != test.loss || !test.loss && got != theirs {
-				t.Errorf("got %+v from a source with %+v; corruption: %v", got, theirs, l.Corruption())
+			got, theirs := l.Deletions().Note().Compaction, source.Deletions().Note().Compaction
+			if l.Corruptions().First() != nil || (got.LossID != theirs.LossID && got.LossEnd > 60) != test.loss || !test.loss && got != theirs {
+				t.Errorf("got %+v from a source with %+v; corruption: %v", got, theirs, l.Corruptions().First())
 			}
 		})
 	}

@@ -91,7 +91,7 @@ func TestDivergedLogThatCannotBeTruncatedIsReplaced(t *testing.T) {
 func commitAfterGap(t *testing.T, w *pair) {
 	t.Helper()
 	l := w.leader.ps.known(tp("orders", 0)).Log()
-	if _, err := l.AppendFollower(batch.AppendData(nil, 69, l.LatestEpoch(), 1000, [][]byte{[]byte("retained")}), 1000); err != nil {
+	if _, err := l.AppendFollower(batch.AppendData(nil, 69, l.Epochs().Latest(), 1000, [][]byte{[]byte("retained")}), 1000); err != nil {
 		t.Fatal(err)
 	}
 	w.leader.mustProduce("orders", 10)
@@ -103,10 +103,10 @@ func TestCopyThatMayHideAForkSetsTheWholeLogAside(t *testing.T) {
 	old := w.replica(t).Log()
 	// Compaction below the divergence must not raise an alarm.
 	must(t, old.TruncateTo(50))
-	must(t, old.InheritCompaction(deletion.Compaction{End: 55}, deletion.Present, batch.AppendData(nil, 50, 0, 1000, [][]byte{{1}}), 60))
+	must(t, old.Deletions().InheritCompaction(deletion.Compaction{End: 55}, deletion.Present, batch.AppendData(nil, 50, 0, 1000, [][]byte{{1}}), 60))
 	w.sync(t)
 	blockTruncation(t, w, 0)
-	if end := old.DeletionNote().Compaction.End; end != 55 {
+	if end := old.Deletions().Note().Compaction.End; end != 55 {
 		t.Fatalf("the log is compacted up to offset %d, want 55", end)
 	}
 	size := old.Size()
@@ -181,7 +181,7 @@ func TestOneSwapSetsALogAsideOnce(t *testing.T) {
 	must(t, l.TruncateTo(50))
 	must(t, follower.Append(l, last, 60, 1000))
 	l.SetHighWatermark(60)
-	if !l.DeletionNote().Overcompacted() {
+	if !l.Deletions().Note().Overcompacted() {
 		t.Fatal("the log is not overcompacted")
 	}
 	if swapped, err := blockedRepair(t, w).swap(); !swapped || err != nil {

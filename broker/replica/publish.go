@@ -335,7 +335,7 @@ func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
 
 // reportDirectory reports the log directory that holds a replica to the controllers, if the image has a different one.
 func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Image) {
-	if a.state.Directory(ps.self) == kafka.DirectoryLost && p.Log().DeletionNote().Overcompacted() {
+	if a.state.Directory(ps.self) == kafka.DirectoryLost && p.Log().Deletions().Note().Overcompacted() {
 		ps.dirs.MarkRepairNeeded() // A restart must not make the replica eligible, so restoreDirAssignment decides.
 		return
 	}

@@ -72,7 +72,7 @@ func (p *Partition) awaitsRepair(err error, at kafka.Offset) bool {
 	if !found { // The aborted transactions can depend on an earlier range.
 		d, found = p.owner.repairer.Find(p.Log(), func(repair.Damage) bool { return true })
 	}
-	return found && d.State != repair.Unrecoverable || !found && p.Log().NeedsRemoteSnapshot()
+	return found && d.State != repair.Unrecoverable || !found && p.Log().Tiering().NeedsSnapshot()
 }
 
 // repairHost implements repair.Replicas.
@@ -129,7 +129,7 @@ func (h repairHost) Sources(l *storage.Log) (sources []repair.Source, closeAll f
 		for _, link := range links {
 			link.Close()
 		}
-		if l.DeletionNote().Overcompacted() { // An idle follower must compare a loss that it has inherited with its leader's.
+		if l.Deletions().Note().Overcompacted() { // An idle follower must compare a loss that it has inherited with its leader's.
 			ps.fetchers.Wake(p)
 		}
 	}, nil

@@ -15,7 +15,7 @@ import (
 	remote "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/reader"
-	"kvorum/broker/remote/tier"
+	"kvorum/broker/remote/replicatier"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/config"
@@ -28,7 +28,7 @@ type tieredPair struct {
 	*pair
 	root        string
 	reader      *reader.Reader
-	leaderTiers *tier.Tiers
+	leaderTiers *replicatier.Tiers
 	catalog     remote.Catalog // not modified once the reader runs
 	// unloaded hides the catalog, and hung makes downloads wait until they are canceled. hungIndexes does so only for the indexes.
 	unloaded, hung, hungIndexes atomic.Bool
@@ -89,7 +89,7 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	must(t, err)
 	r := reader.New(reader.Config{Store: hangingStore{store, w}, Catalogs: w, CacheBytes: 64 << 20})
 	for _, b := range []*world{w.leader, w.follower} {
-		tiers := tier.New(r, b.ps.client)
+		tiers := replicatier.New(r, b.ps.client)
 		b.ps.newTier = func(p *Partition) Tier { return tiers.Attach(p) }
 		if w.reader = r; b == w.leader {
 			w.leaderTiers = tiers
@@ -105,12 +105,12 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 	w.follower.ps.client.Fetch.MaxWait = 10 * time.Millisecond
 	fill(w)
 	p := w.leader.led("orders")
-	segments := p.Log().Layout().Segments
+	segments := p.Log().Tiering().Layout().Segments
 	for i, local := range segments[:3] {
-		s, err := p.Log().LendSegment(local.Base)
+		s, err := p.Log().Tiering().LendSegment(local.Base)
 		must(t, err)
 		segment := remote.Segment{ID: remote.SegmentID{byte(i + 1)}, Start: local.Base, Last: s.End - 1, MaxTimestampMs: local.MaxTimestampMs,
-			Epochs: []kafka.EpochStart{{Epoch: p.Log().EpochAt(local.Base), Start: local.Base}}, Size: int32(s.Size)}
+			Epochs: []kafka.EpochStart{{Epoch: p.Log().Epochs().At(local.Base), Start: local.Base}}, Size: int32(s.Size)}
 		_, err = object.Upload(t.Context(), store, object.Source{Partition: remote.Partition{TopicPartition: p.name, TopicID: p.topicID}, Segment: segment,
 			Log: s, Indexes: object.Indexes{s.OffsetIndex, s.TimeIndex, s.ProducerSnapshot, s.LeaderEpochs, s.TransactionIndex}},
 			object.Options{ChunkSize: 256})
@@ -130,10 +130,10 @@ func newTieredPairOf(t *testing.T, fill func(*tieredPair)) *tieredPair {
 // evictTo deletes the local segments below an offset.
 func evictTo(t *testing.T, l *storage.Log, end kafka.Offset) {
 	t.Helper()
-	copied := kafka.EpochOffset{Epoch: l.EpochAt(end - 1), Offset: end}
-	l.SetCopiedEnd(copied.Offset, copied.Epoch)
-	l.Evict(end)
-	if _, err := l.DeleteVerified(copied, time.Now().UnixMilli(), true); err != nil || l.LocalStart() != end {
+	copied := kafka.EpochOffset{Epoch: l.Epochs().At(end - 1), Offset: end}
+	l.Tiering().SetCopiedEnd(copied.Offset, copied.Epoch)
+	l.Tiering().Evict(end)
+	if _, err := l.Tiering().DeleteVerified(copied, time.Now().UnixMilli(), true); err != nil || l.LocalStart() != end {
 		t.Fatalf("local start %d, want %d: %v", l.LocalStart(), end, err)
 	}
 }
@@ -263,7 +263,7 @@ func TestFollowerStartsWhereANewEpochBegins(t *testing.T) {
 	background(t, w.follower.ps.fetchers.Run)
 	l := w.replica(t).Log()
 	eventually(t, "the follower to catch up", func() bool { return l.HighWatermark() == 100 })
-	if got, want := l.RecentEpochs(), []kafka.EpochStart{{}, {Epoch: 1, Start: 40}}; l.LocalStart() != 40 || !slices.Equal(got, want) {
+	if got, want := l.Epochs().Recent(), []kafka.EpochStart{{}, {Epoch: 1, Start: 40}}; l.LocalStart() != 40 || !slices.Equal(got, want) {
 		t.Errorf("local start %d and epochs %v, want 40 and %v", l.LocalStart(), got, want)
 	}
 	o := consume(testTimeout)

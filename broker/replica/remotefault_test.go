@@ -154,7 +154,7 @@ func TestFetchWaitsForTheCatalog(t *testing.T) {
 
 func TestOutlineMatchesTheLayout(t *testing.T) {
 	l := newTieredPair(t).leader.led("orders").Log()
-	got, want := l.Outline(), l.Layout()
+	got, want := l.Tiering().Outline(), l.Tiering().Layout()
 	if got.Start != want.Start || got.LocalStart() != want.LocalStart() || got.LastStable != want.LastStable || got.End != want.End ||
 		!slices.Equal(got.Epochs, want.Epochs) {
 		t.Errorf("got %+v, want %+v", got, want)

@@ -47,7 +47,7 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 					must(t, l.Roll(0))
 				}
 				l.SetHighWatermark(l.LogEnd())
-				evictTo(t, l, l.Layout().Segments[1].Base)
+				evictTo(t, l, l.Tiering().Layout().Segments[1].Base)
 			}
 			names, err := b.fs.List(l.Dir())
 			must(t, err)
@@ -56,7 +56,7 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 					must(t, b.fs.Remove(b.fs.PathJoin(l.Dir(), name)))
 				}
 			}
-			if _, err := l.LendSegment(l.LocalStart()); err == nil || len(b.ps.repairer.Problems()) != 1 {
+			if _, err := l.Tiering().LendSegment(l.LocalStart()); err == nil || len(b.ps.repairer.Problems()) != 1 {
 				t.Fatalf("got %v and the problems %v without a snapshot", err, b.ps.repairer.Problems())
 			}
 			if test.corrupt {
@@ -69,9 +69,9 @@ func TestLostProducerSnapshotIsRestoredFromTheBucket(t *testing.T) {
 			}
 			eventually(t, "the restore", func() bool {
 				b.ps.repairer.RepairAll(t.Context())
-				return !l.NeedsRemoteSnapshot()
+				return !l.Tiering().NeedsSnapshot()
 			})
-			s, err := l.LendSegment(l.LocalStart())
+			s, err := l.Tiering().LendSegment(l.LocalStart())
 			must(t, err)
 			defer s.Release()
 			entries, err := producer.ParseSnapshot(s.ProducerSnapshot)

@@ -226,7 +226,7 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 		corruption = nil
 	}
 	l := p.Log()
-	lacksPrefix := l != nil && l.LacksPrefix()
+	lacksPrefix := l != nil && l.Tiering().State().LacksPrefix()
 	missesPrefix, stale := p.missesPrefix(), p.stale()
 	defective := corruption != nil || lacksPrefix || missesPrefix || stale
 	if _, future := ps.dirs.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || state == nil ||

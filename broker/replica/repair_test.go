@@ -251,7 +251,7 @@ func (w *pair) corruptBeyondRangeRepair(t *testing.T) {
 	if _, err := l.Read(15, 100, 60, true); errcode.CodeOf(err) != errcode.CorruptMessage {
 		t.Fatal("corruption was not detected", err)
 	}
-	epochs, wrong := l.Outline().Epochs, []kafka.EpochStart{{Epoch: 7}}
+	epochs, wrong := l.Epochs().All(), []kafka.EpochStart{{Epoch: 7}}
 	_, err := l.ReplaceEpochs(epochs, wrong)
 	w.follower.ps.repairer.RepairAll(t.Context())
 	if _, restoreErr := l.ReplaceEpochs(wrong, epochs); err != nil || restoreErr != nil || !w.replica(t).needsCopy() {
@@ -296,7 +296,7 @@ func (c *repairCopy) swap() (bool, error) {
 func (w *pair) checkLogsMatch(t *testing.T) {
 	t.Helper()
 	want, got := w.leader.ps.known(tp("orders", 0)).Log(), w.replica(t).Log()
-	if got == nil || got.LogEnd() != want.LogEnd() || got.Corruption() != nil {
+	if got == nil || got.LogEnd() != want.LogEnd() || got.Corruptions().First() != nil {
 		t.Fatalf("the follower's log does not match the leader's, which ends at %d: %+v", want.LogEnd(), got)
 	}
 	if a, b := content(t, want), content(t, got); !bytes.Equal(a, b) {

@@ -34,14 +34,14 @@ func (p *Partition) needsCopy() bool {
 func (p *Partition) resignation(im *image.Image, resigned bool) core.Resignation {
 	ps, l := p.owner, p.Log()
 	state := im.Partition(p.topicID, p.name.Partition)
-	if l == nil || l.Corruption() == nil && !l.NeedsRemoteSnapshot() || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
+	if l == nil || l.Corruptions().First() == nil && !l.Tiering().NeedsSnapshot() || state == nil || state.Leader != ps.self || ps.unconfirmed.Load() {
 		return core.KeepLeading
 	}
 	p.mu.Lock()
 	blocks := p.leader != nil && p.blockingLeader == p.leader
 	p.mu.Unlock()
 	_, stalled := ps.repairer.Find(l, func(d repair.Damage) bool {
-		return d.Unreplicated || blocks && d.State == repair.Waiting && l.CheckEpochEnd(d.To, d.To) != nil
+		return d.Unreplicated || blocks && d.State == repair.Waiting && l.Corruptions().CheckEpochEnd(d.To, d.To) != nil
 	})
 	minISR := min(ps.newSettings(im).of(p.name.Topic).minISR, len(state.Replicas))
 	return core.CorruptLeader{

@@ -80,7 +80,7 @@ func (p *Partition) makeFollower(state *image.Partition) {
 func (p *Partition) makeLeader(s core.State) {
 	end := p.Log().LogEnd()
 	// An unfinished copy of a compacted log will never get the records on which its gaps rely. An error has taken the log offline.
-	_ = p.Log().InheritCompaction(deletion.Compaction{}, deletion.Absent, nil, end)
+	_ = p.Log().Deletions().InheritCompaction(deletion.Compaction{}, deletion.Absent, nil, end)
 	p.Log().AssignEpochStart(s.LeaderEpoch, end)
 	nowMs := p.owner.nowMs()
 	p.mu.Lock()

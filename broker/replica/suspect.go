@@ -25,7 +25,7 @@ func (ps *Partitions) SuspectLogs() (suspect protocol.SuspectLogs) {
 
 // damaged reports whether the log could not be opened, is offline or corrupt, or has a loss that the broker has not registered yet.
 func (p *Partition) damaged() bool {
-	if l := p.Log(); l == nil || l.Err() != nil || l.Corruption() != nil || l.NeedsRemoteSnapshot() {
+	if l := p.Log(); l == nil || l.Err() != nil || l.Corruptions().First() != nil || l.Tiering().NeedsSnapshot() {
 		return true
 	}
 	r, lost := p.owner.losses.get(p)

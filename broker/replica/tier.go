@@ -180,7 +180,7 @@ func (p *Partition) AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset) er
 	if err := p.CheckLeader(epoch); err != nil {
 		return err
 	}
-	if err := p.Log().AdvanceStartDurably(to); err != nil {
+	if err := p.Log().Deletions().AdvanceDurably(to); err != nil {
 		return p.owner.failed(p, err)
 	}
 	p.mu.Lock()
@@ -211,7 +211,7 @@ func (p *Partition) RestartFromRemote(requested core.FetchRequest, start storage
 	if !ok {
 		return nil
 	}
-	if err := p.Log().RestartFromRemote(start); err != nil {
+	if err := p.Log().Tiering().Restart(start); err != nil {
 		return err
 	}
 	p.rebuild.Truncated()

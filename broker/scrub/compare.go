@@ -154,7 +154,7 @@ func (c *comparison) markGaps(ctx context.Context, d core.Differences) error {
 		c.state.update(keyOf(c.log), func(r *core.Replica) { r.Pass.FutileSearches++ })
 	}
 	for _, gap := range slices.Concat(d.LocalGaps, theirs.Live) {
-		if err := c.log.MarkMissing(gap.From); err != nil {
+		if err := c.log.Corruptions().MarkMissing(gap.From); err != nil {
 			return err
 		}
 	}

@@ -122,7 +122,7 @@ func (s *Scrubber) finish(ctx context.Context, l *storage.Log, from kafka.Offset
 			return false, ctx.Err()
 		}
 	}
-	if failure != nil && l.Corruption() == nil { // Corrupt records are reported as such.
+	if failure != nil && l.Corruptions().First() == nil { // Corrupt records are reported as such.
 		return false, failure
 	}
 	s.state.update(keyOf(l), func(r *core.Replica) { done = r.Finish() })

@@ -61,9 +61,9 @@ func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Rang
 	for charged := int64(0); next < min(want.To, end) && charged < limit; {
 		from := next
 		err := s.throttle.do(ctx, func() (bytes int64, err error) {
-			before := l.Corruptions() // A repair can complete at any time.
-			next, bytes, err = l.Scrub(from, want.To, limit-charged, each)
-			for _, c := range slices.Concat(before, l.Corruptions()) {
+			before := l.Corruptions().All() // A repair can complete at any time.
+			next, bytes, err = l.Corruptions().Scrub(from, want.To, limit-charged, each)
+			for _, c := range slices.Concat(before, l.Corruptions().All()) {
 				if known := (scrubbing.Range{From: c.From, To: c.To}); known.Overlaps(want) && !slices.Contains(r.Corrupt, known) {
 					r.Corrupt = append(r.Corrupt, known)
 				}
@@ -88,7 +88,7 @@ func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Rang
 }
 
 func describe(l *storage.Log) core.Log {
-	return core.Log{End: l.LogEnd(), CompactedEnd: l.DeletionNote().Compaction.End, ForeignEnd: l.ForeignEnd(), Compact: l.Config().Compact}
+	return core.Log{End: l.LogEnd(), CompactedEnd: l.Deletions().Note().Compaction.End, ForeignEnd: l.Deletions().ForeignEnd(), Compact: l.Config().Compact}
 }
 
 // compaction returns the offset below which this broker's cleaner may have changed the log, and the replica's current history.
@@ -97,7 +97,7 @@ func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd kafka.Offset, _ scrubb
 	if s.cfg.Dirs.BeingCleaned(l) {
 		cleanedEnd = l.ActiveBase()
 	}
-	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.DeletionNote().Purge.End)
+	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.Deletions().Note().Purge.End)
 	r.ObserveLog(describe(l), false)
 	r.CompactedEnd = max(r.CompactedEnd, cleanedEnd)
 	if r.Pass.FutileSearches >= core.MaxFutileSearches {
@@ -127,7 +127,7 @@ func (s *Scrubber) Compare(ctx context.Context, q scrubbing.Compare) (summary sc
 		return summary, nil, err
 	}
 	if q.Missing != nil {
-		return summary, nil, l.MarkMissing(*q.Missing)
+		return summary, nil, l.Corruptions().MarkMissing(*q.Missing)
 	}
 	if len(q.FindLive) > 0 {
 		summary.Live, err = s.findLive(ctx, l, q.FindLive)

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
 )
 
 // AbortedTransaction describes a transaction whose records read_committed consumers must skip.
@@ -24,7 +25,7 @@ func (l *Log) AbortedTransactions(from, upTo kafka.Offset) ([]AbortedTransaction
 			continue // A segment was replaced or deleted, so retry.
 		}
 		if errors.Is(err, index.ErrCorruptTxn) {
-			if err = l.repairAborted(from); err == nil {
+			if err = l.derived.repairAborted(from); err == nil {
 				continue
 			}
 		}
@@ -71,4 +72,24 @@ func (s Slice) aborted(all []*segment, from, upTo kafka.Offset) ([]AbortedTransa
 		return nil, err
 	}
 	return slices.DeleteFunc(found, func(a AbortedTransaction) bool { return a.First >= next }), nil
+}
+
+// RecordedAborts is like AbortedTransactions, for repairs. It uses the files of indexes that corruption prevents from being rebuilt. lost is true if the
+// index of the segment that contains offset from is unusable.
+func (l *Log) RecordedAborts(from, upTo kafka.Offset) (aborted []AbortedTransaction, lost bool, _ error) {
+	if aborted, err := l.AbortedTransactions(from, upTo); errcode.CodeOf(err) != errcode.CorruptMessage {
+		return aborted, false, err
+	}
+	all := *l.segments.Load()
+	for i, s := range all[max(floor(all, from), 0):] {
+		list, err := s.aborted.Unverified()
+		if err != nil && !errors.Is(err, index.ErrCorrupt) {
+			return nil, false, err
+		}
+		if i == 0 { // Without a checksum, an index that was deleted with its segment looks like an empty one.
+			lost = err != nil || len(list) == 0 && s.size.Load() == 0 && s.aborted.Sum() == index.NoSum
+		}
+		aborted = append(aborted, list...)
+	}
+	return slices.DeleteFunc(aborted, func(a AbortedTransaction) bool { return a.Last < from || a.First >= upTo }), lost, nil
 }

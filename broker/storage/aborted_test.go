@@ -130,7 +130,7 @@ func TestLastStableAfterRetention(t *testing.T) {
 	if l.LastStable() != 0 {
 		t.Errorf("last stable offset with an open transaction: got %d, want 0", l.LastStable())
 	}
-	if _, err := l.DeleteRecordsTo(2); err != nil || l.LastStable() != 2 {
+	if _, err := l.deletions.DeleteRecordsTo(2); err != nil || l.LastStable() != 2 {
 		t.Errorf("got log start offset %d, last stable offset %d, error %v; want last stable offset 2", l.LogStart(), l.LastStable(), err)
 	}
 	if err := l.Close(); err != nil {

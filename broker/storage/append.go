@@ -18,7 +18,7 @@ type AppendOptions struct {
 	NowMs  int64
 	// TransactionVersion is the transaction version of the request that writes a marker, or 0 if it is unknown.
 	TransactionVersion int16
-	// Guard is the verification guard that Log.Guard returned for a transactional batch. With 0, the batch may open a transaction without verification.
+	// Guard is the verification guard that Producers.Guard returned for a transactional batch. With 0, the batch may open a transaction without verification.
 	Guard kafka.Guard
 }
 
@@ -158,15 +158,15 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 		return Appended{}, errcode.New(errcode.RecordListTooLarge, "record batches of %d bytes exceed segment.bytes (%d)",
 			r.size, c.SegmentBytes)
 	}
-	if err := l.learnReset(r.epoch); err != nil {
+	if err := l.producers.learnReset(r.epoch); err != nil {
 		return Appended{}, err
 	}
-	unfolded := r.hasProducerID && !l.producersKnown()
+	unfolded := r.hasProducerID && !l.producers.known()
 	if unfolded && o.Origin != producer.Replication {
-		return Appended{}, l.CheckProducers()
+		return Appended{}, l.producers.Check()
 	}
 	if r.hasProducerID = r.hasProducerID && !unfolded; r.hasProducerID {
-		earlier, duplicate, err := l.validateProducers(records, o)
+		earlier, duplicate, err := l.producers.validate(records, o)
 		if err != nil {
 			return Appended{}, err
 		}
@@ -188,10 +188,10 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	if err := s.append(records, c.IndexIntervalBytes); err != nil {
 		return Appended{}, l.fail(err)
 	}
-	if err := l.commitProducers(s, r); err != nil {
+	if err := l.producers.commit(s, r); err != nil {
 		return Appended{}, l.fail(err)
 	}
-	l.noteEpochs(records, r)
+	l.epochs.noteAppend(records, r.epoch)
 	l.noteAppend(s, records, r, c.FlushMessages)
 	l.end.Store(int64(r.last) + 1)
 	s.writes.Add(s.size.Load(), o.NowMs)
@@ -200,51 +200,10 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	return a, nil
 }
 
-// validateProducers validates the batches against the producer state and detects duplicates.
-func (l *Log) validateProducers(records []byte, o AppendOptions) (earlier producer.Batch, duplicate bool, err error) {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.Begin(o.Origin)
-	l.producers.SetGuard(o.Guard)
-	for rest := records; len(rest) > 0; {
-		v, after, err := batch.Next(rest)
-		if err != nil {
-			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
-		}
-		rest = after
-		if !producer.AffectedBy(v) {
-			continue
-		}
-		earlier, duplicate, err = l.producers.Add(v, o.TransactionVersion)
-		if err != nil || duplicate {
-			return earlier, duplicate, err
-		}
-	}
-	return producer.Batch{}, false, nil
-}
-
-// commitProducers applies an append to the producer state after the batches have been written.
-func (l *Log) commitProducers(s *segment, r appendSummary) error {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	defer l.producers.EnterEpoch(r.epoch) // The last batches may have no producer ID.
-	if !r.hasProducerID {
-		if l.producersKnown() {
-			l.producers.SetEnd(r.last + 1)
-		}
-		return nil
-	}
-	if err := s.abort(l.producers.Commit(r.last + 1)); err != nil {
-		return err
-	}
-	l.publishUnstable()
-	return nil
-}
-
 // maybeRoll returns the segment to append to. It rolls a new segment if the active segment is full or too old (LogSegment.shouldRoll).
 func (l *Log) maybeRoll(r appendSummary, c *settings, nowMs int64) (*segment, error) {
 	s := l.active()
-	intact, err := l.repairActive(s, r.hasProducerID)
+	intact, err := l.derived.repairActive(s, r.hasProducerID)
 	if err != nil {
 		return nil, err
 	}
@@ -288,16 +247,4 @@ func wireError(err error) error {
 		code = errcode.MessageTooLarge
 	}
 	return errcode.New(code, "%v", err)
-}
-
-// Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's
-// transaction is already open in this log. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
-// partition is part of the transaction. INVALID_PRODUCER_EPOCH means that the producer was fenced.
-func (l *Log) Guard(b producer.GuardRequest, nowMs int64) (kafka.Guard, error) {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	if err := l.CheckProducers(); err != nil {
-		return 0, err
-	}
-	return l.producers.Guard(b, nowMs)
 }

@@ -47,7 +47,7 @@ func BenchmarkAppendLeader(b *testing.B) {
 				if l.Size() > 1<<30 { // Limit the disk usage.
 					b.StopTimer()
 					l.SetHighWatermark(l.LogEnd())
-					if _, err := l.DeleteRecordsTo(l.LogEnd()); err != nil {
+					if _, err := l.deletions.DeleteRecordsTo(l.LogEnd()); err != nil {
 						b.Fatal(err)
 					}
 					if err := removeOld(l); err != nil {

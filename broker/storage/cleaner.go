@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -57,7 +58,7 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 	if start := l.LogStart(); r.First < start || r.First > l.LogEnd() {
 		r.First = start
 	}
-	if l.looksTiered() { // The log is tiered, and its config may be out of date.
+	if s := l.tiering.State(); s != tier.Local && s != tier.Entering { // The log is tiered, and its config may be out of date.
 		return r, nil
 	}
 	closed := all[:len(all)-1]
@@ -135,7 +136,7 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 	if err := c.l.Flush(); err != nil {
 		return 0, nil, err
 	}
-	if err := c.l.auditAborted(*c.l.segments.Load()...); err != nil {
+	if err := c.l.derived.auditAborted(*c.l.segments.Load()...); err != nil {
 		return 0, nil, err
 	}
 	offsets := compaction.NewOffsetMap(c.o.share(), c.o.load())
@@ -164,7 +165,7 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 
 func (c *cleaning) producers() map[kafka.ProducerID]producer.Entry {
 	active := map[kafka.ProducerID]producer.Entry{}
-	for _, e := range c.l.Producers() {
+	for _, e := range c.l.producers.All() {
 		active[e.ID] = e
 	}
 	return active
@@ -227,7 +228,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 		}
 		h, v, err := w.Next()
 		if err != nil {
-			c.l.confirmCorruption(err)
+			c.l.corruptions.confirm(err)
 			return err
 		}
 		more, err := each(v)
@@ -276,7 +277,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 	if err != nil {
 		return nil, err
 	}
-	f.PurgeLimit, f.PurgedEnd = l.purgeLimit(), 0
+	f.PurgeLimit, f.PurgedEnd = l.deletions.purgeLimit(), 0
 	f.Transactions.Ended = func(a AbortedTransaction) error { return cleaned.aborted.Add(a) }
 	for i, s := range group {
 		if err = c.cleanSegment(ctx, f, s, c.upper(group, i), cleaned); err != nil {
@@ -378,7 +379,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
-	if err := errors.Join(l.list.remove(replaced, true), l.unrecord(group)); err != nil {
+	if err := errors.Join(l.list.remove(replaced, true), l.derived.unrecord(group)); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}
@@ -412,7 +413,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 		err = l.dir.Sync()
 	}
 	if err == nil {
-		err = errors.Join(l.dropSnapshotsBetween(cleaned.base, next[at+1].base), l.saveManifest(false))
+		err = errors.Join(l.snapshots.dropBetween(cleaned.base, next[at+1].base), l.derived.saveManifest(false))
 		l.RequestFlush() // The flush makes the recorded size durable.
 	}
 	if err != nil {
@@ -428,21 +429,21 @@ func (c *cleaning) beginPurge(end kafka.Offset) error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	// A replica may have started to catch up while the segments were rewritten.
-	if l.check() != nil || l.truncations.Load() != c.truncations || end > l.purgeLimit() {
+	if l.check() != nil || l.truncations.Load() != c.truncations || end > l.deletions.purgeLimit() {
 		return ErrRewriteAborted
 	}
-	purge := l.deletionState().Purge
+	purge := l.deletions.current().Purge
 	switch {
 	case end > 0:
 		purge = purge.Begin(end)
 	case c.r.End == 0: // A shortening must work on a full disk.
 		return nil
 	case purge.ID == 0:
-		purge = purge.Complete(0, l.purgeSalt(c.nowMs))
+		purge = purge.Complete(0, l.deletions.purgeSalt(c.nowMs))
 	}
-	s := l.deletionState()
-	s.Purge, s.Compaction = purge, s.Compaction.Extend(c.end, l.EpochAt(c.end-1))
-	err := l.setDeletions(s)
+	s := l.deletions.current()
+	s.Purge, s.Compaction = purge, s.Compaction.Extend(c.end, l.epochs.At(c.end-1))
+	err := l.deletions.set(s)
 	if vfs.SyncFailed(err) {
 		return l.fail(err)
 	}
@@ -454,12 +455,12 @@ func (c *cleaning) completePurge() error {
 	l := c.l
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	s := l.deletionState()
+	s := l.deletions.current()
 	if l.check() != nil || s.Purge.ID != 0 {
 		return nil
 	}
-	s.Purge = s.Purge.Complete(0, l.purgeSalt(c.nowMs))
-	if err := l.changeDeletions(s); err != nil {
+	s.Purge = s.Purge.Complete(0, l.deletions.purgeSalt(c.nowMs))
+	if err := l.deletions.change(s); err != nil {
 		return l.fail(err)
 	}
 	return nil

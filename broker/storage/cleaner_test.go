@@ -284,7 +284,7 @@ func checkSegments(t *rapid.T, l *Log, batches []batch.View) {
 		}
 		s.Release()
 	}
-	for _, e := range l.Producers() {
+	for _, e := range l.producers.All() {
 		if b, ok := e.Last(); ok && last[e.ID] != b.LastOffset {
 			t.Fatalf("last batch of producer %d at offset %d is missing; its last batch in the log ends at %d", e.ID, b.LastOffset, last[e.ID])
 		}
@@ -330,7 +330,7 @@ func TestMarkersExpireAfterDeleteRetention(t *testing.T) {
 	if n := markers(); n != 2 {
 		t.Fatalf("got %d markers while the producers are active, want 2", n)
 	}
-	c.l.ExpireProducers(math.MaxInt64)
+	c.l.producers.Expire(math.MaxInt64)
 	recompact() // This drops the empty batches.
 	recompact() // This sets the delete horizon of the markers, which now have no batches.
 	if n := markers(); n != 2 {

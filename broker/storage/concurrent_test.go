@@ -55,7 +55,7 @@ func TestConcurrent(t *testing.T) {
 		}
 		l.SetHighWatermark(a.Last + 1)
 		if i%100 == 99 {
-			if _, err := l.DeleteRecordsTo(a.Last - 300); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(a.Last - 300); err != nil {
 				t.Fatal(err)
 			}
 			if err := removeOld(l); err != nil {
@@ -131,7 +131,7 @@ func TestReadCommittedDuringCompaction(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%5 == 4 {
-			c.l.ExpireProducers(math.MaxInt64) // Otherwise an empty batch would keep the transaction in the index.
+			c.l.producers.Expire(math.MaxInt64) // Otherwise an empty batch would keep the transaction in the index.
 			c.clean(t, 1<<20)
 		}
 	}

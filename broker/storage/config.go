@@ -59,8 +59,8 @@ type LogConfig struct {
 
 	brokerTiers bool // the broker has tiered storage enabled
 	tieringOff  bool // the topic explicitly sets remote.storage.enable=false
-	// mayHaveDiscarded is true if the topic sets remote.log.delete.on.disable to any value.
-	mayHaveDiscarded bool
+	// MayHaveDiscarded is true if the topic sets remote.log.delete.on.disable to any value.
+	MayHaveDiscarded bool
 }
 
 // rollMs returns the maximum age of the active segment. The active segment is never compacted, so max.compaction.lag.ms limits its age just as

@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"kvorum/broker/remote/core"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/planted"
 )
 
 // sameAsRetention is the value of local.retention.ms and local.retention.bytes that refers to the limit of the whole log.
@@ -16,7 +14,7 @@ func (c *LogConfig) resolveTiering(layers config.Layers, topic map[string]string
 	// A default cleanup policy of compact stops the tiering of a topic that still enables it. That must not delete its remote records.
 	c.DeleteOnDisable, c.CopyDisabled = value("remote.log.delete.on.disable").Bool && !wanted, value("remote.log.copy.disable").Bool
 	c.LocalRetentionMs, c.LocalRetentionBytes, c.CopyLagMs, c.CopyLagBytes, c.MaxUncopiedMs = -1, -1, -1, -1, -1
-	_, c.mayHaveDiscarded = topic["remote.log.delete.on.disable"]
+	_, c.MayHaveDiscarded = topic["remote.log.delete.on.disable"]
 	c.brokerTiers = layers.RemoteStorageEnabled()
 	if !wanted {
 		_, c.tieringOff = topic["remote.storage.enable"]
@@ -44,38 +42,19 @@ func canTier(topic string) bool {
 	return !kafka.InternalTopic(topic) && topic != kafka.RemoteMetadataTopic
 }
 
-// usesRemote reports whether the topic is tiered, whether or not this broker can reach remote storage.
-func (c *LogConfig) usesRemote() bool { return c.Tiered || c.TieringUnavailable }
+// EnablesTiering reports whether the topic is tiered, whether or not this broker can reach remote storage.
+func (c LogConfig) EnablesTiering() bool { return c.Tiered || c.TieringUnavailable }
 
 // DisablesTiering reports whether the topic's configs explicitly disable tiered storage, which deletes the remote records.
 func (c LogConfig) DisablesTiering() bool { return c.DeleteOnDisable || c.tieringOff }
 
-// RemotePolicy returns the configs by which the leader copies and expires remote segments. Nothing expires while the log is held.
-func (c LogConfig) RemotePolicy() core.Policy {
-	p := core.Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagMs: c.CopyLagMs, CopyLagBytes: c.CopyLagBytes, CopyDisabled: c.CopyDisabled}
-	p.NeverDiscarded = !c.mayHaveDiscarded && !c.Held
-	if c.Delete && (!c.Held || planted.Is(planted.ExpireRemoteWhileHeld)) {
-		p.RetentionMs, p.RetentionBytes = c.RetentionMs, c.RetentionBytes
-	}
-	return p
-}
-
-// RemoteMode returns what happens to the remote segments. A held log postpones their deletion, because the config that disables tiering may be outdated.
-func (c LogConfig) RemoteMode() core.Mode {
-	switch {
-	case c.Tiered:
-		return core.Tiered
-	case c.DeleteOnDisable && !c.Held:
-		return core.Discarding
-	}
-	return core.Untiered
-}
-
 // localLimits returns the retention limits of the local segments of a tiered log. A negative value means no limit.
 func (c LogConfig) localLimits() (ms, bytes int64) {
-	if c.CopyDisabled {
-		p := c.RemotePolicy()
-		return p.RetentionMs, p.RetentionBytes
+	switch {
+	case !c.CopyDisabled:
+		return c.LocalRetentionMs, c.LocalRetentionBytes
+	case c.Delete && !c.Held:
+		return c.RetentionMs, c.RetentionBytes
 	}
-	return c.LocalRetentionMs, c.LocalRetentionBytes
+	return -1, -1
 }

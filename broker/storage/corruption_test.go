@@ -77,8 +77,8 @@ func TestTruncationClearsCorruption(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantReadable(t, l, a, len(data))
-	if l.Corruption() != nil {
-		t.Errorf("log is still reported as corrupt: %v", l.Corruption().Err)
+	if l.corruptions.First() != nil {
+		t.Errorf("log is still reported as corrupt: %v", l.corruptions.First().Err)
 	}
 	if found, err := l.OffsetForTimestamp(testNow); err != nil || found.Offset != 0 {
 		t.Errorf("timestamp lookup: got %+v, %v; want offset 0", found, err)
@@ -211,8 +211,8 @@ func TestHugeBatch(t *testing.T) {
 			if errcode.CodeOf(err) != c.code || err == nil && found.Offset != 1 {
 				t.Errorf("timestamp lookup: unexpected result %+v, %v", found, err)
 			}
-			if l.Err() != nil || l.Corruption() != nil {
-				t.Errorf("got log error %v and corruption %v, want neither", l.Err(), l.Corruption())
+			if l.Err() != nil || l.corruptions.First() != nil {
+				t.Errorf("got log error %v and corruption %v, want neither", l.Err(), l.corruptions.First())
 			}
 			appendN(t, l, 1, 1, 10, 0)
 			if err := l.Close(); err != nil {

@@ -56,7 +56,7 @@ func newCrashSim(t *testing.T) *crashSim {
 	x.o = Options{
 		Partition: kafka.TopicPartition{Topic: "orders", Partition: 3}, Dir: crashDir,
 		Files: NewFiles(watched, 4), Config: defaultConfig(), ProducerExpirationMs: 86_400_000, NowMs: testNow,
-		LowerRecoveryPoint: func(_ *Log, to kafka.Offset) error { x.point = to; return nil },
+		Owner: &testOwner{lower: func(to kafka.Offset) error { x.point = to; return nil }},
 	}
 	x.o.Config.SegmentBytes = 20_000
 	x.o.Config.IndexIntervalBytes = 1000
@@ -85,7 +85,7 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 	t := x.t
 	o := x.o
 	o.Files, o.RecoveryPoint, o.LogStart = NewFiles(image, 4), point, x.start
-	o.LowerRecoveryPoint = nil
+	ownerOf(&o).lower = nil
 	l, err := Open(o)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)

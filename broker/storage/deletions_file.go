@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -46,9 +47,9 @@ func parseDeletionsName(name string) (deletionsFile, bool) {
 	return deletionsFile{name: name, state: note.State, sequence: sequence}, deletionsName(note.State, sequence) == name
 }
 
-// loadDeletions reads the deletion state of a log that is being opened.
-func (l *Log) loadDeletions(names []string) error {
-	file := &l.deletions.file
+// load reads the deletion state of a log that is being opened.
+func (d *Deletions) load(names []string) error {
+	file := &d.file
 	for _, name := range names {
 		found, ok := parseDeletionsName(name)
 		if !ok {
@@ -58,95 +59,161 @@ func (l *Log) loadDeletions(names []string) error {
 			found, *file = *file, found
 		}
 		if found.name != "" {
-			if err := l.dir.FS.Remove(l.dir.At(found.name)); err != nil {
+			if err := d.log.dir.FS.Remove(d.log.dir.At(found.name)); err != nil {
 				return err
 			}
 		}
 	}
-	l.deletions.state.Store(new(file.state))
+	d.state.Store(new(file.state))
 	return nil
-}
-
-// storeBesideStartFile makes sure that a log with a start file also has a stored state, even an empty one, to verify that file with. l.appending must be
-// held.
-func (l *Log) storeBesideStartFile() error {
-	if !l.deletions.adopted || l.deletions.file.name != "" {
-		return nil
-	}
-	if err := l.saveDeletions(l.deletionState()); !vfs.Exhausted(err) {
-		return err
-	}
-	return nil
-}
-
-// adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.
-func (l *Log) adoptDeletions() error {
-	s := l.deletionState()
-	if l.deletions.file.name == "" {
-		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
-		s.Compaction = s.Compaction.Extend(s.Purge.End, l.EpochAt(s.Purge.End-1))
-	}
-	if s.Purge.End > 0 && s.Purge.ID == 0 { // A crash may also have interrupted a purge.
-		s.Purge = s.Purge.Complete(0, l.purgeSalt(l.options.NowMs))
-	}
-	l.deletions.state.Store(&s)
-	if l.deletions.adopted = true; l.savedStart() == kafka.NoOffset {
-		return nil
-	}
-	return l.storeBesideStartFile()
 }
 
 // purgeSalt returns a value that no other log of the partition uses, and that this log has not used before.
-func (l *Log) purgeSalt(nowMs int64) uint64 {
+func (d *Deletions) purgeSalt(nowMs int64) uint64 {
 	h := fnv.New64a()
-	h.Write(binary.AppendUvarint(binary.AppendVarint(l.options.Directory[:], nowMs), l.deletions.file.sequence))
+	h.Write(binary.AppendUvarint(binary.AppendVarint(d.log.options.Directory[:], nowMs), d.file.sequence))
 	return h.Sum64()
 }
 
-// saveDeletions calls writeDeletions, unless the state is already stored or needs no file. If the state cannot be stored, the outdated file is removed.
-// l.appending must be held.
-func (l *Log) saveDeletions(s deletion.State) error {
-	old := l.deletions.file
-	if s == old.state && (old.name != "" || s == deletion.State{} && l.savedStart() == kafka.NoOffset) {
+// save calls write, unless the state is already stored or needs no file. If the state cannot be stored, the outdated file is removed.
+// Log.appending must be held.
+func (d *Deletions) save(s deletion.State) error {
+	old := d.file
+	if s == old.state && (old.name != "" || s == deletion.State{} && d.savedStart() == kafka.NoOffset) {
 		return nil
 	}
-	err := l.writeDeletions(s)
+	err := d.write(s)
 	if err == nil || old.name == "" {
 		return err
 	}
-	l.deletions.file, l.dir.newFiles = deletionsFile{sequence: l.deletions.file.sequence, unsynced: true}, true
-	if removed := l.dir.Remove(old.name); removed != nil {
-		return fmt.Errorf("remove the outdated deletion state of %s: %w", l.options.Partition, removed)
+	d.file, d.log.dir.newFiles = deletionsFile{sequence: d.file.sequence, unsynced: true}, true
+	if removed := d.log.dir.Remove(old.name); removed != nil {
+		return fmt.Errorf("remove the outdated deletion state of %s: %w", d.log.options.Partition, removed)
 	}
 	return err
 }
 
-// writeDeletions stores a state. It is durable after syncDeletions or the next Flush. l.appending must be held.
-func (l *Log) writeDeletions(s deletion.State) error {
-	old := l.deletions.file
+// write stores a state. It is durable after sync or the next Flush. Log.appending must be held.
+func (d *Deletions) write(s deletion.State) error {
+	l := d.log
+	old := d.file
 	next := deletionsFile{name: deletionsName(s, old.sequence+1), state: s, sequence: old.sequence + 1, unsynced: true}
 	err := l.dir.persistTopicID()
 	if err == nil {
 		err = l.dir.Rename(old.name, next.name)
 	}
 	if err != nil {
-		l.deletions.file.sequence = next.sequence // The new file may exist nevertheless.
+		d.file.sequence = next.sequence // The new file may exist nevertheless.
 		return fmt.Errorf("save the deletion state of %s: %w", l.options.Partition, err)
 	}
-	l.deletions.file, l.dir.newFiles = next, true
+	d.file, l.dir.newFiles = next, true
 	return nil
 }
 
-// syncDeletions makes the stored state durable. l.appending must be held.
-func (l *Log) syncDeletions() error {
-	if !l.deletions.file.unsynced {
+// sync makes the stored state durable. Log.appending must be held.
+func (d *Deletions) sync() error {
+	if !d.file.unsynced {
 		return nil
 	}
-	l.deletions.file.unsynced = false
-	return l.dir.Sync()
+	d.file.unsynced = false
+	return d.log.dir.Sync()
 }
 
 // storesStart reports whether the stored state has the given log start offset.
-func (l *Log) storesStart(start kafka.Offset) bool {
-	return l.deletions.file.name != "" && l.deletions.file.state.Start == start
+func (d *Deletions) storesStart(start kafka.Offset) bool {
+	return d.file.name != "" && d.file.state.Start == start
+}
+
+// set durably replaces the state with one that has the same log start offset. Log.appending must be held.
+func (d *Deletions) set(s deletion.State) error {
+	d.state.Store(&s)
+	if err := d.save(s); err != nil {
+		return err
+	}
+	return d.sync()
+}
+
+// store durably replaces the state, for a truncation. A full disk is an error, and leaves the stored state unchanged. Log.appending must be held.
+func (d *Deletions) store(s deletion.State) error {
+	if err := d.write(s); err != nil {
+		return err
+	}
+	d.state.Store(&s)
+	return d.sync()
+}
+
+// A tiered log never derives its log start offset from its first segment, because that would hide its remote records. It also records the offset in the name
+// of the start file, which marks the log as tiered if the config is out of date. The start file is durable before the first segment moves past the log start
+// offset, and before leader epochs are removed.
+
+// savedStart returns the offset in the name of the start file, or NoOffset if the log has none.
+func (d *Deletions) savedStart() kafka.Offset { return kafka.Offset(d.startFile.Load()) }
+
+// findStartFile finds the start file in a directory listing. If a crash has left both names of a rename, the lower offset applies.
+func (d *Deletions) findStartFile(names []string) error {
+	found := sidecar.StartFile.Offsets(names)
+	if len(found) == 0 {
+		return nil
+	}
+	d.startFile.Store(int64(found[0]))
+	for _, at := range found[1:] {
+		if err := d.log.dir.FS.Remove(d.log.dir.At(sidecar.StartFile.At(at))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// saveStart makes the start file durably record an offset. Only the first call needs disk space. Log.appending must be held.
+func (d *Deletions) saveStart(start kafka.Offset) error {
+	var from string
+	switch old := d.savedStart(); old {
+	case start:
+		return nil
+	case kafka.NoOffset:
+	default:
+		from = sidecar.StartFile.At(old)
+	}
+	err := d.log.dir.Rename(from, sidecar.StartFile.At(start))
+	if err == nil {
+		err = d.log.dir.Sync()
+	}
+	if err != nil {
+		return fmt.Errorf("save log start offset %d of %s: %w", start, d.log.options.Partition, err)
+	}
+	d.startFile.Store(int64(start))
+	return d.storeBesideStartFile()
+}
+
+// saveStartIfTiered calls saveStart if the log may be tiered.
+func (d *Deletions) saveStartIfTiered(start kafka.Offset) error {
+	if d.log.tiering.State() == tier.Local {
+		return nil
+	}
+	return d.saveStart(start)
+}
+
+// storeBesideStartFile makes sure that a log with a start file also has a stored state, even an empty one, to verify that file with. Log.appending must be
+// held.
+func (d *Deletions) storeBesideStartFile() error {
+	if !d.adopted || d.file.name != "" {
+		return nil
+	}
+	if err := d.save(d.current()); !vfs.Exhausted(err) {
+		return err
+	}
+	return nil
+}
+
+// removeStartFile durably removes the start file. Log.appending must be held.
+func (d *Deletions) removeStartFile() error {
+	// The deletion state has a lower offset if the log was opened with a later start file, and the leader epochs no longer reach back to it.
+	if err := unlessExhausted(d.save(d.current())); err != nil {
+		return err
+	}
+	if err := d.log.dir.RemoveDurably(sidecar.StartFile.At(d.savedStart())); err != nil {
+		return err
+	}
+	d.startFile.Store(int64(kafka.NoOffset))
+	return nil
 }

@@ -25,7 +25,7 @@ func trimmedLog(t *testing.T) *Log {
 	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/log"))
 	appendN(t, l, 10, 10, 100, 0)
 	l.SetHighWatermark(100)
-	if _, err := l.DeleteRecordsTo(10); err != nil {
+	if _, err := l.deletions.DeleteRecordsTo(10); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -50,8 +50,8 @@ func reopenWith(t *testing.T, l *Log, checkpoint kafka.Offset, change func(path 
 
 func wantStart(t *testing.T, l *Log, start, proven kafka.Offset) {
 	t.Helper()
-	if l.LogStart() != start || l.ProvenStart() != proven {
-		t.Errorf("the log starts at %d and is proven to %d, want %d and %d", l.LogStart(), l.ProvenStart(), start, proven)
+	if l.LogStart() != start || l.deletions.ProvenStart() != proven {
+		t.Errorf("the log starts at %d and is proven to %d, want %d and %d", l.LogStart(), l.deletions.ProvenStart(), start, proven)
 	}
 }
 
@@ -82,10 +82,10 @@ func TestSegmentsBelowAnUnprovenStartRemain(t *testing.T) {
 	if paths, err := applyRetention(l, testNow); len(paths) > 0 || err != nil {
 		t.Errorf("retention removed %v: %v", paths, err)
 	}
-	if err := l.SettleStart(100); err != nil {
+	if err := l.deletions.Settle(100); err != nil {
 		t.Fatal(err)
 	}
-	if requested := l.DeletionNote().Requested.Offset; requested != 0 { // A stray log with these records would be removed.
+	if requested := l.deletions.Note().Requested.Offset; requested != 0 { // A stray log with these records would be removed.
 		t.Errorf("the settled start counts as a request for offset %d", requested)
 	}
 	if paths, err := applyRetention(l, testNow); len(paths) == 0 || err != nil {
@@ -110,21 +110,21 @@ func TestEpochThatStartsAfterAGapIsRemembered(t *testing.T) {
 		b := plainBuilder()
 		b.Add(testNow, []byte("k"), []byte("v"))
 		records := b.AppendTo(nil, c.base, c.epoch)
-		if err := l.RecordLateEpochStart(records, 20); err != nil {
+		if err := l.deletions.RecordLateEpochStart(records, 20); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := l.AppendFollower(records, testNow); err != nil || l.DeletionNote().LateEpochStart != c.want {
-			t.Fatalf("after offset %d, got %d, want %d: %v", c.base, l.DeletionNote().LateEpochStart, c.want, err)
+		if _, err := l.AppendFollower(records, testNow); err != nil || l.deletions.Note().LateEpochStart != c.want {
+			t.Fatalf("after offset %d, got %d, want %d: %v", c.base, l.deletions.Note().LateEpochStart, c.want, err)
 		}
 	}
-	if got := reopenWith(t, l, 0, nil).DeletionNote().LateEpochStart; got != 10 {
+	if got := reopenWith(t, l, 0, nil).deletions.Note().LateEpochStart; got != 10 {
 		t.Errorf("after a restart, got %d", got)
 	}
 }
 
 func TestTruncationWithdrawsProofs(t *testing.T) {
 	l := trimmedLog(t)
-	if _, err := l.DeleteRecordsTo(80); err != nil {
+	if _, err := l.deletions.DeleteRecordsTo(80); err != nil {
 		t.Fatal(err)
 	}
 	if err := l.TruncateTo(50); err != nil {
@@ -136,7 +136,7 @@ func TestTruncationWithdrawsProofs(t *testing.T) {
 
 func TestTruncationInsideTheFirstBatchLowersTheStoredStart(t *testing.T) {
 	l := trimmedLog(t)
-	_, err := l.DeleteRecordsTo(15)
+	_, err := l.deletions.DeleteRecordsTo(15)
 	must(t, err)
 	must(t, l.TruncateTo(15))
 	appendN(t, l, 1, 10, 100, 1)
@@ -178,7 +178,7 @@ func TestCrashDuringATruncationExposesNoDeletedRecord(t *testing.T) {
 				x.o.Config = config
 				x.open()
 				x.fill()
-				_, err := x.DeleteRecordsTo(35)
+				_, err := x.deletions.DeleteRecordsTo(35)
 				x.must(err, x.Flush())
 				x.atEveryCrashPoint(func() { x.must(truncate(x)) }, func(r *tiered, completed bool) {
 					if start, end := r.LogStart(), r.LogEnd(); (start != 15 || end != 15) && (completed || start != 35) {
@@ -195,9 +195,9 @@ func TestCrashDuringRestartFromRemoteLeavesNoOldProof(t *testing.T) {
 	start := newTiered(t).remoteStart(20, 0)
 	x := newTiered(t)
 	x.must(x.TruncateTo(15))
-	_, err := x.DeleteRecordsTo(15)
+	_, err := x.deletions.DeleteRecordsTo(15)
 	x.must(err)
-	x.atEveryCrashPoint(func() { x.must(x.RestartFromRemote(start)) }, func(r *tiered, completed bool) {
+	x.atEveryCrashPoint(func() { x.must(x.tiering.Restart(start)) }, func(r *tiered, completed bool) {
 		if (completed || r.LogEnd() > 15) && (r.LogStart() != 0 || r.LogEnd() != start.End) {
 			r.t.Fatalf("the log has the offsets from %d to %d", r.LogStart(), r.LogEnd())
 		}
@@ -217,11 +217,11 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 				}
 				return nil
 			})), "/log")
-			o.Lost = func(Loss) {}
+			o.DetectLoss = true
 			l := mustOpen(t, o)
 			appendN(t, l, 10, 10, 100, 0)
 			l.SetHighWatermark(100)
-			_, err := l.DeleteRecordsTo(35)
+			_, err := l.deletions.DeleteRecordsTo(35)
 			must(t, err)
 			if l.options.Config, o.Config = c.config, c.config; c.proven == 0 {
 				l = reopenWith(t, l, 35, l.dir.FS.Remove)
@@ -239,11 +239,11 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 func TestPowerLossBelowAProvenStartIsNoLoss(t *testing.T) {
 	disk := pebblevfs.NewCrashableMem()
 	o := testOptions(t, disk, "/log")
-	o.Lost = func(loss Loss) { t.Errorf("got %+v", loss) }
+	o.DetectLoss, ownerOf(&o).lost = true, func(loss Loss) { t.Errorf("got %+v", loss) }
 	l := mustOpen(t, o)
 	appendN(t, l, 10, 10, 100, 0)
 	l.SetHighWatermark(100)
-	if _, err := l.DeleteRecordsTo(95); err != nil {
+	if _, err := l.deletions.DeleteRecordsTo(95); err != nil {
 		t.Fatal(err)
 	}
 	if err := vfs.SyncDir(disk, "/"); err != nil {
@@ -272,7 +272,7 @@ func TestClaimIsDecidedByRetention(t *testing.T) {
 			config := l.Config()
 			config.RetentionMs, config.RetentionBytes, config.Held = c.ms, c.bytes, c.held
 			l.SetConfig(config)
-			if _, err := l.LearnDeletions(deletion.Note{State: deletion.State{Start: 50}}, deletion.FromLeader); err != nil {
+			if _, err := l.deletions.Learn(deletion.Note{State: deletion.State{Start: 50}}, deletion.FromLeader); err != nil {
 				t.Fatal(err)
 			}
 			wantStart(t, l, 10, 10)
@@ -281,8 +281,8 @@ func TestClaimIsDecidedByRetention(t *testing.T) {
 			}
 			if c.expired {
 				wantStart(t, l, 50, 50)
-			} else if wantStart(t, l, 10, 10); l.DeletionNote().Retains != 50 {
-				t.Errorf("the claim was not refuted: %+v", l.DeletionNote())
+			} else if wantStart(t, l, 10, 10); l.deletions.Note().Retains != 50 {
+				t.Errorf("the claim was not refuted: %+v", l.deletions.Note())
 			}
 		})
 	}
@@ -331,18 +331,18 @@ func TestPurgeIsRecordedAndWaitsForLaggingReplicas(t *testing.T) {
 		records, _ := stored(t, c.l)
 		return records[0].key == "a"
 	}
-	c.l.RecordLaggingFetch(1, 0)
-	if first, second := hasTombstone(), hasTombstone(); !first || !second || c.l.DeletionNote().Purge.End != 0 {
-		t.Fatalf("the tombstone was purged before a replica could fetch it: %+v", c.l.DeletionNote())
+	c.l.deletions.RecordLaggingFetch(1, 0)
+	if first, second := hasTombstone(), hasTombstone(); !first || !second || c.l.deletions.Note().Purge.End != 0 {
+		t.Fatalf("the tombstone was purged before a replica could fetch it: %+v", c.l.deletions.Note())
 	}
-	c.l.ExpireLaggingFetches(3_600_000)
+	c.l.deletions.ExpireLaggingFetches(3_600_000)
 	if hasTombstone() {
 		t.Fatal("an absent replica blocks the purge")
 	}
-	purge := c.l.DeletionNote().Purge
+	purge := c.l.deletions.Note().Purge
 	hasTombstone()
-	if c.reopen(t); purge.End != 2 || purge.ID == 0 || c.l.DeletionNote().Purge != purge {
-		t.Errorf("the purge was %+v, and is %+v after another compaction and a restart", purge, c.l.DeletionNote().Purge)
+	if c.reopen(t); purge.End != 2 || purge.ID == 0 || c.l.deletions.Note().Purge != purge {
+		t.Errorf("the purge was %+v, and is %+v after another compaction and a restart", purge, c.l.deletions.Note().Purge)
 	}
 }
 
@@ -368,7 +368,7 @@ func TestCompactionLeavesNoFilesOfMergedSegments(t *testing.T) {
 func TestDeletionStateOverridesTheStartFile(t *testing.T) {
 	for _, c := range []struct{ start, damaged kafka.Offset }{{0, 25}, {5, 25}, {5, 1}} {
 		x := newTail(t)
-		x.must(x.AdvanceStartDurably(c.start))
+		x.must(x.deletions.AdvanceDurably(c.start))
 		x.stop(true)
 		x.must(x.dir.FS.Rename(x.dir.At(sidecar.StartFile.At(c.start)), x.dir.At(sidecar.StartFile.At(c.damaged))))
 		x.open()

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
@@ -24,10 +25,11 @@ func (l *Log) CheckDerived(at kafka.Offset) error {
 	all := *l.segments.Load()
 	i := max(floor(all, at), 0)
 	s := all[i]
-	err := errors.Join(l.exclusively(s, l.checkFileSize), l.checkSnapshots(s), l.checkInherited(s), l.checkIndexes(s), l.auditAborted(s), l.checkAborted(s))
-	err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.saveManifest(false) }))
+	err := errors.Join(l.exclusively(s, l.corruptions.checkFileSize), l.derived.checkSnapshots(s), l.derived.checkInherited(s),
+		l.derived.checkIndexes(s), l.derived.auditAborted(s), l.derived.checkAborted(s))
+	err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.derived.saveManifest(false) }))
 	if i == len(all)-1 {
-		err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.checkPartitionFiles() }))
+		err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.derived.checkPartitionFiles() }))
 	}
 	switch {
 	case vfs.SyncFailed(err):
@@ -38,42 +40,19 @@ func (l *Log) CheckDerived(at kafka.Offset) error {
 	return fmt.Errorf("check the derived files of segment %d of %s: %w", s.base, l.Partition(), err)
 }
 
-// exclusively calls f with l.flushing and l.appending held, or returns filecache.ErrGone if the segment is no longer in the log.
-func (l *Log) exclusively(s *segment, f func(*segment) error) error {
-	l.flushing.Lock()
-	defer l.flushing.Unlock()
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if !l.current(l.stateOf(s)) {
-		return filecache.ErrGone
-	}
-	return f(s)
-}
-
-func (l *Log) checkFileSize(s *segment) error {
-	info, err := l.dir.FS.Stat(s.log.Name())
-	if errors.Is(err, errNotExist) {
-		return l.checkSize(s, 0)
-	}
-	if err != nil {
-		return err
-	}
-	return l.checkSize(s, info.Size())
-}
-
 // checkIndexes verifies the offset index and the time index. It blocks appends only to confirm a mismatch, which an append can also cause.
-func (l *Log) checkIndexes(s *segment) error {
+func (d *derivedFiles) checkIndexes(s *segment) error {
 	verify := func() error { return errors.Join(s.offsets.Verify(), s.times.Verify()) }
 	err := verify()
-	return l.exclusively(s, func(s *segment) error {
+	return d.log.exclusively(s, func(s *segment) error {
 		if err != nil {
 			err = verify()
 		}
 		switch {
 		case errors.Is(err, index.ErrCorrupt):
-			l.dir.logRebuild(s.log.Name(), err)
-			return l.rebuildIndexes(s, s.size.Load())
-		case err == nil && s != l.active(): // A full disk may have deferred the writes of a rebuild.
+			d.log.dir.logRebuild(s.log.Name(), err)
+			return d.rebuildIndexes(s, s.size.Load())
+		case err == nil && s != d.log.active(): // A full disk may have deferred the writes of a rebuild.
 			return errors.Join(s.offsets.Flush(), s.times.Flush())
 		}
 		return err
@@ -81,32 +60,33 @@ func (l *Log) checkIndexes(s *segment) error {
 }
 
 // checkAborted verifies the transaction index. Entries that are in memory are known to be correct, and are only written again.
-func (l *Log) checkAborted(s *segment) error {
+func (d *derivedFiles) checkAborted(s *segment) error {
 	if s.aborted.Verify() == nil {
 		return nil
 	}
 	s.aborted.MarkLost(nil)
-	if err := l.repairAbortedOf(s); err != nil {
+	if err := d.repairAbortedOf(s); err != nil {
 		return err
 	}
-	return l.exclusively(s, func(s *segment) error {
+	return d.log.exclusively(s, func(s *segment) error {
 		cause := s.aborted.Verify()
 		list, err := s.aborted.All()
 		if !errors.Is(cause, index.ErrCorrupt) || err != nil {
 			return errors.Join(cause, err)
 		}
-		l.dir.logRebuild(s.aborted.File().Name(), cause)
+		d.log.dir.logRebuild(s.aborted.File().Name(), cause)
 		return errors.Join(s.aborted.Replace(list), s.aborted.Verify())
 	})
 }
 
 // checkInherited compares indexes that have no checksums with the batches, and gives them checksums. It gives up if the segment grows concurrently.
-func (l *Log) checkInherited(s *segment) error {
+func (d *derivedFiles) checkInherited(s *segment) error {
+	l := d.log
 	if s.offsets.Sum() != index.NoSum || s.corrupt() {
 		return nil
 	}
 	var state segmentState
-	err := l.exclusively(s, func(s *segment) error { state = l.stateOf(s); return l.seal(s) })
+	err := l.exclusively(s, func(s *segment) error { state = l.stateOf(s); return d.seal(s) })
 	if err != nil {
 		return err
 	}
@@ -121,7 +101,7 @@ func (l *Log) checkInherited(s *segment) error {
 		if l.stateOf(s) != state {
 			return nil
 		}
-		l.derived.saved = nil
+		d.saved = nil
 		if s.offsets.Sum() != index.NoSum {
 			return nil
 		}
@@ -130,25 +110,25 @@ func (l *Log) checkInherited(s *segment) error {
 		}
 		if mismatch != nil { // This is no evidence against the disk, because another program wrote the index.
 			l.logger.Info("rebuilding inherited index", "partition", l.options.Partition.String(), "file", s.log.Name(), "reason", mismatch)
-			return l.rebuildIndexes(s, state.bytes)
+			return d.rebuildIndexes(s, state.bytes)
 		}
 		s.expect(manifest.Segment{Offsets: audit.Offsets, Times: audit.Times, Largest: audit.Largest})
 		return nil
 	})
 }
 
-// auditAborted derives the inherited transaction indexes of segments again. A compaction or an upload would make a missing entry permanent. l.appending must
+// auditAborted derives the inherited transaction indexes of segments again. A compaction or an upload would make a missing entry permanent. Log.appending must
 // not be held.
-func (l *Log) auditAborted(segments ...*segment) error {
+func (d *derivedFiles) auditAborted(segments ...*segment) error {
 	for _, s := range segments {
 		if !s.aborted.Inherited.Load() {
 			continue
 		}
-		list, state, err := l.deriveUnlocked(s)
+		list, state, err := d.deriveUnlocked(s)
 		if errors.Is(err, batchscan.ErrLegacy) || errors.Is(err, producer.ErrCorrupt) { // The index may never become derivable.
 			continue
 		}
-		if err := l.storeAudited(state, list, err); err != nil {
+		if err := d.storeAudited(state, list, err); err != nil {
 			return err
 		}
 	}
@@ -156,14 +136,15 @@ func (l *Log) auditAborted(segments ...*segment) error {
 }
 
 // storeAudited replaces the entries that a replay has covered, and retains the entries of later appends.
-func (l *Log) storeAudited(s segmentState, list []AbortedTransaction, failure error) error {
+func (d *derivedFiles) storeAudited(s segmentState, list []AbortedTransaction, failure error) error {
+	l := d.log
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if !l.current(s) {
 		return filecache.ErrGone
 	}
 	if failure != nil {
-		l.recordReplayFailure(failure)
+		l.corruptions.recordReplayFailure(failure)
 		return failure
 	}
 	stored, _ := s.aborted.All() // An append has loaded the index if it has added an entry.
@@ -174,62 +155,68 @@ func (l *Log) storeAudited(s segmentState, list []AbortedTransaction, failure er
 	}
 	err := s.aborted.Replace(list)
 	s.aborted.Inherited.Store(err != nil)
-	l.derived.saved = nil
+	d.saved = nil
 	return err
 }
 
-// checkPartitionFiles writes the damaged files that belong to no segment again from memory. l.flushing and l.appending must be held.
-func (l *Log) checkPartitionFiles() error {
-	rewritten, err := l.checkTopicID()
+// checkPartitionFiles writes the damaged files that belong to no segment again from memory. Log.flushing and Log.appending must be held.
+func (d *derivedFiles) checkPartitionFiles() error {
+	l := d.log
+	rewritten, err := d.checkTopicID()
 	if err != nil || l.fresh() {
 		return err
 	}
 	if rewritten {
-		l.segmentCreated() // The inventory identifies the file.
+		l.owner.SegmentCreated(l) // The inventory identifies the file.
 	}
 	if name := l.deletions.file.name; name != "" {
 		err = l.dir.restoreFile(name, nil)
-	} else if s := l.deletionState(); s.Start > l.FirstSegmentBase() || s.Purge.End > 0 { // Only the checkpoints have the state of an inherited log.
-		err = l.saveDeletions(s)
+	} else if s := l.deletions.current(); s.Start > l.FirstSegmentBase() || s.Purge.End > 0 { // Only the checkpoints have the state of an inherited log.
+		err = l.deletions.save(s)
 	}
-	if start := l.savedStart(); start != kafka.NoOffset {
+	if start := l.deletions.savedStart(); start != kafka.NoOffset {
 		err = errors.Join(err, l.dir.restoreFile(sidecar.StartFile.At(start), nil))
 	}
-	return errors.Join(err, l.checkEpochs(), l.dir.manifest.Check(), l.list.restore())
+	return errors.Join(err, l.epochs.restore(l.RecoveryPoint() > 0), l.dir.manifest.Check(), l.list.restore())
 }
 
 // checkTopicID rewrites partition.metadata unless it has the log's topic ID.
-func (l *Log) checkTopicID() (rewritten bool, err error) {
+func (d *derivedFiles) checkTopicID() (rewritten bool, err error) {
+	l := d.log
 	if l.TopicID().IsZero() || checkpoint.CheckTopicID(l.dir.FS, l.dir.Path, l.TopicID()) == nil {
 		return false, nil
 	}
 	return true, l.dir.restoreFile(checkpoint.PartitionMetadata, checkpoint.AppendTopicID(nil, l.TopicID()))
 }
 
-// checkEpochs rewrites the leader epoch checkpoint if it is not what was last written, or has no checksum yet.
-func (l *Log) checkEpochs() error {
-	m := l.dir.manifest
-	stored, err := checkpoint.LoadEpochs(l.dir.FS, l.dir.Path, m)
-	if err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
+// checkSnapshots verifies the snapshots in the offset range of a segment. It rebuilds the one at the base offset if earlier segments exist. The others date
+// from clean shutdowns, and only shorten a replay.
+func (d *derivedFiles) checkSnapshots(s *segment) error {
+	l := d.log
+	var state segmentState
+	var rebuild bool
+	err := l.exclusively(s, func(s *segment) (err error) {
+		state = l.stateOf(s)
+		for _, at := range l.snapshots.offsets {
+			if at >= s.base && (at < state.end || s == l.active()) {
+				err = errors.Join(err, l.snapshots.check(at))
+			}
+		}
+		rebuild = s.base > l.FirstSegmentBase() && !slices.Contains(l.snapshots.offsets, s.base)
+		return err
+	})
+	if err != nil || !rebuild {
 		return err
 	}
-	l.epochLock.Lock()
-	written := l.epochSum
-	l.epochLock.Unlock()
-	switch {
-	case err != nil || written != 0 && sumOf(stored) != written:
-		l.dir.logRebuild(l.dir.At(checkpoint.EpochsFile), err)
-	case written != 0 && (stored.Len() == 0 || m.Revision(checkpoint.EpochsFile) > 0), written == 0 && l.RecoveryPoint() == 0:
-		return nil
-	}
-	epochs, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, l.epochsBefore(l.LogEnd()))
-	if err == nil {
-		err = l.writeEpochs(epochs)
-	}
-	l.epochLock.Lock()
-	defer l.epochLock.Unlock()
-	if l.epochSum, l.newEpochs = 0, true; err == nil {
-		l.epochSum = sumOf(epochs)
-	}
-	return err
+	data, err := l.producers.snapshotAt(s.base)
+	return l.exclusively(s, func(s *segment) error {
+		if !l.current(state) {
+			return filecache.ErrGone
+		}
+		if err != nil {
+			l.corruptions.recordReplayFailure(err)
+			return err
+		}
+		return l.snapshots.store(s.base, data)
+	})
 }

@@ -12,7 +12,7 @@ import (
 
 // wantNoFalseAlarm checks that the manifest of a log that has recovered from a crash declares nothing corrupt.
 func wantNoFalseAlarm(t interface{ Fatalf(string, ...any) }, name string, l *Log) {
-	if c := l.Corruption(); c != nil {
+	if c := l.corruptions.First(); c != nil {
 		t.Fatalf("%s: false alarm: %v", name, c.Err)
 	}
 }
@@ -21,7 +21,7 @@ func wantNoFalseAlarm(t interface{ Fatalf(string, ...any) }, name string, l *Log
 func TestRemoteTransactionOutlivesAllSnapshots(t *testing.T) {
 	x := newTail(t)
 	x.remove(logfile.Snapshot)
-	lent, err := x.LendSegment(20)
+	lent, err := x.tiering.LendSegment(20)
 	x.must(err)
 	lent.Release()
 	if open, err := producer.ParseSnapshot(lent.ProducerSnapshot); err != nil || len(open) != 1 || open[0].TransactionFirst != 1 {

@@ -110,17 +110,7 @@ func (d *partitionDir) persistTopicID() error {
 }
 
 // CreateDir creates the directory of a new log if it does not exist yet.
-func (l *Log) CreateDir() error {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil || !l.dir.uncreated {
-		return err
-	}
-	if err := l.dir.create(); err != nil {
-		return l.fail(err)
-	}
-	return nil
-}
+func (l *Log) CreateDir() error { return l.modify(l.dir.create) }
 
 // prepare creates the files that the first append to the first segment needs. l.appending must be held.
 func (l *Log) prepare() error {
@@ -133,15 +123,8 @@ func (l *Log) prepare() error {
 		return err
 	}
 	first.Release()
-	l.segmentCreated()
+	l.owner.SegmentCreated(l)
 	return nil
-}
-
-// segmentCreated tells the owner that the log has a segment file, possibly its first.
-func (l *Log) segmentCreated() {
-	if l.options.FirstSegment != nil {
-		l.options.FirstSegment(l)
-	}
 }
 
 // fresh reports whether the log has never been appended to and has no segment file, so that it has nothing to make durable. l.appending must be held.

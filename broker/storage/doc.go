@@ -9,14 +9,10 @@
 //	00000000000000000000.timeindex  i64 timestamp ms, i32 offset - base (12 bytes per entry)
 //	00000000000000000000.txnindex   aborted transactions, if any (34 bytes per entry)
 //	00000000000000000042.snapshot   producer state at offset 42
-//	00000000000000000042.batches    the last five batches of those producers (kvorum only)
-//	00000000000000000007.logstart.deleted  an empty file that records the log start offset of a tiered log (kvorum only)
-//	00000000000000000007.<hex>.deletions.deleted  an empty file that records what was deleted, and why (kvorum only)
-//	00000000000000000042.rolled.deleted    an empty file that records the end of a rolled segment until it is flushed (kvorum only)
 //	leader-epoch-checkpoint, partition.metadata
 //
-// A partition directory may contain only partition.metadata. The first segment file is created with the first record. Its index files are created
-// when entries are written, or when the segment is rolled or closed.
+// Package sidecar lists the files that kvorum adds. A partition directory may contain only partition.metadata. The first segment file is created
+// with the first record. Its index files are created when entries are written, or when the segment is rolled or closed.
 //
 // Durability: an append is a single write(2) of one or more batches to the end of the active segment. When AppendLeader returns, the batches are in
 // the page cache, so they survive a process crash but not a power loss. Flush fsyncs them and advances the recovery point. The first Flush also makes
@@ -24,21 +20,28 @@
 // shutdown, recovery reads, validates and reindexes everything past the recovery point. With flush.messages=1, package wal makes appends durable between
 // flushes (see CompleteFlush).
 //
-// # Tiered storage
+// # Structure
 //
-// A tiered log has two start offsets. The records from LogStart up to LocalStart are only in remote storage, but the log retains their leader epochs
-// and their producer state. Local retention advances only LocalStart, and never past CopiedEnd.
+// Each kind of state has one owner:
 //
-// # Ownership
+//	Log            The segments, the log end offset, the high watermark and the recovery point    log.go
+//	partitionDir   The directory, its manifest, and the entries that are not durable yet          dir.go
+//	segmentList    The segments that must exist, and the gap of an incomplete log                 segmentlist.go
+//	LeaderEpochs   The leader epoch cache and its checkpoint                                      epochs.go
+//	Producers      The producer state and the last stable offset                                  producers.go
+//	snapshotFiles  The producer snapshots                                                         snapshot_files.go
+//	Deletions      The log start offset, and the proofs of deletions and purges                   start.go
+//	Tiering        Which segments are in remote storage, and which may be deleted locally         tiering.go
+//	Corruptions    The corrupt ranges                                                             corruptions.go
+//	derivedFiles   The recorded sizes and checksums, and the rebuilds of indexes                  manifest.go
+//	loader         What is needed only while the log is opened                                    open.go
+//	Owner          Background work, checkpoints and cluster metadata; in a broker, logdirs        owner.go
 //
-// A Log starts no goroutine and knows nothing about other logs. Its owner, which in a broker is package logdirs, supplies the checkpointed offsets
-// and receives events through the callbacks in Options. Only the owner uses these parts of the API:
+// The locks, from outermost to innermost, are Log.flushing, Log.appending, Producers.mu, and then the mutexes of the other types. Log.appending serializes all
+// changes, including those that span several types.
 //
-//	Life cycle   Open, NewEmpty, CreateDir, ConfirmTopic, InheritProducers, Fail, Close, CloseWithoutSync, Abandon, AsStray
-//	Checkpoints  FirstSegmentBase, MayBeTiered, EverTruncated, DirCreated
-//	Retention    DeleteOldSegments, SelectExpired, Expire, ExpireProducers, FindExcess, PrepareShorten, Shorten, SelectedEnd, Evict, DeleteVerified
-//	Compaction   DirtyRange, ExpireLaggingFetches, Compact, InactiveSegments
-//	Failures     FaultOf, CorruptionOf, UnreadableTail, SuspectLoss, RestoredNs, HasSegmentFile, HasUnreadablePrefix
+// The decisions are in pure packages: recovery for a log that is being opened, tier for its state with respect to tiered storage, and broker/deletion for
+// retention and proofs.
 //
 // The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
 // (batchscan), the file names (logfile) and the selection of the records that survive compaction (compaction).

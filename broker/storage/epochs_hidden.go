@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -15,9 +14,9 @@ import (
 type hiddenEpochs struct{ from, to kafka.Offset }
 
 // CheckEpochEnd returns a retriable protocol error if an end offset from EpochEnd may be too high for a reader at the given position, because of corruption.
-func (l *Log) CheckEpochEnd(end, position kafka.Offset) error {
-	for _, h := range l.hidden {
-		if c := l.corruptionIn(h.from, min(end, position)); c != nil && end <= h.to {
+func (cs *Corruptions) CheckEpochEnd(end, position kafka.Offset) error {
+	for _, h := range cs.hidden {
+		if c := cs.in(h.from, min(end, position)); c != nil && end <= h.to {
 			return errcode.New(errcode.KafkaStorageError, "the end of the leader epoch in %s is unknown until the corrupt offsets %d to %d are repaired",
 				c.Partition, c.From, c.To-1)
 		}
@@ -27,10 +26,11 @@ func (l *Log) CheckEpochEnd(end, position kafka.Offset) error {
 
 // hidesEpochOf reports whether a committed batch belongs to this log although the leader epochs do not show it. That holds if the intact batch after the
 // run has the same epoch, or is committed too.
-func (l *Log) hidesEpochOf(v batch.View) bool {
-	return slices.ContainsFunc(l.hidden, func(h hiddenEpochs) bool {
-		next := l.EpochAt(h.to)
-		return h.from <= v.BaseOffset() && v.EndOffset() <= h.to && h.to < l.LogEnd() && v.Epoch() > l.EpochAt(v.BaseOffset()) &&
+func (cs *Corruptions) hidesEpochOf(v batch.View) bool {
+	l := cs.log
+	return slices.ContainsFunc(cs.hidden, func(h hiddenEpochs) bool {
+		next := l.epochs.At(h.to)
+		return h.from <= v.BaseOffset() && v.EndOffset() <= h.to && h.to < l.LogEnd() && v.Epoch() > l.epochs.At(v.BaseOffset()) &&
 			(v.Epoch() == next || v.Epoch() < next && h.to < l.HighWatermark())
 	})
 }
@@ -44,14 +44,10 @@ func (r *SegmentRepair) revealEpochs() error {
 	if len(starts) == 0 {
 		return nil
 	}
-	old := r.l.Outline().Epochs
+	old := r.l.epochs.All()
 	starts = slices.Concat(old, starts)
 	slices.SortStableFunc(starts, func(a, b kafka.EpochStart) int { return cmp.Compare(a.Start, b.Start) })
-	var epochs checkpoint.Epochs
-	for _, e := range starts {
-		epochs.Assign(e.Epoch, e.Start)
-	}
-	replaced, err := r.l.ReplaceEpochs(old, epochs.All())
+	replaced, err := r.l.ReplaceEpochs(old, starts)
 	if err == nil && !replaced {
 		return ErrRewriteAborted
 	}

@@ -20,7 +20,7 @@ import (
 func TestEpochsOfATruncatedTail(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	o := testOptions(t, mem, "/data/orders-3")
-	o.LowerRecoveryPoint = func(_ *Log, to kafka.Offset) error { o.RecoveryPoint = to; return nil }
+	ownerOf(&o).lower = func(to kafka.Offset) error { o.RecoveryPoint = to; return nil }
 	l := mustOpen(t, o)
 	appendN(t, l, 5, 1, 100, 6)
 	appendN(t, l, 1, 1, 100, 7)
@@ -38,8 +38,8 @@ func TestEpochsOfATruncatedTail(t *testing.T) {
 	}
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
 	l = mustOpen(t, o)
-	if epoch, end := l.EpochEnd(6); epoch != 6 || end != 8 || l.LatestEpoch() != 6 || l.LogEnd() != 8 {
-		t.Errorf("got epoch %d with end offset %d, latest epoch %d, log end offset %d; want 6, 8, 6, 8", epoch, end, l.LatestEpoch(), l.LogEnd())
+	if epoch, end := l.epochs.End(6); epoch != 6 || end != 8 || l.epochs.Latest() != 6 || l.LogEnd() != 8 {
+		t.Errorf("got epoch %d with end offset %d, latest epoch %d, log end offset %d; want 6, 8, 6, 8", epoch, end, l.epochs.Latest(), l.LogEnd())
 	}
 }
 
@@ -70,7 +70,7 @@ func TestEpochsOfACompactedTail(t *testing.T) {
 			}
 			o.Files = NewFiles(mem, 8) // Simulate a process crash.
 			want := append([]kafka.EpochStart{{Epoch: 6}}, c.removed...)
-			if got := mustOpen(t, o).RecentEpochs(); !slices.Equal(got, want) {
+			if got := mustOpen(t, o).epochs.Recent(); !slices.Equal(got, want) {
 				t.Errorf("got epochs %v, want %v", got, want)
 			}
 		})
@@ -85,12 +85,12 @@ func TestEpochsOfAFetchedGap(t *testing.T) {
 	appendN(t, l, 5, 1, 100, 6)
 	appendN(t, l, 1, 1, 100, 7)
 	fetched := stampedBatch(t, 9, 8)
-	if err := errors.Join(l.Flush(), l.TruncateTo(5), l.RecordLateEpochStart(fetched, 10)); err != nil {
+	if err := errors.Join(l.Flush(), l.TruncateTo(5), l.deletions.RecordLateEpochStart(fetched, 10)); err != nil {
 		t.Fatal(err)
 	}
 	appendAs(t, l, 9, 8)
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
-	if got, want := mustOpen(t, o).RecentEpochs(), []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}; !slices.Equal(got, want) {
+	if got, want := mustOpen(t, o).epochs.Recent(), []kafka.EpochStart{{Epoch: 6}, {Epoch: 8, Start: 9}}; !slices.Equal(got, want) {
 		t.Errorf("got epochs %v, want %v", got, want)
 	}
 }
@@ -107,11 +107,11 @@ func TestEpochThatStartsInADeletedSegment(t *testing.T) {
 	stored := new(checkpoint.Epochs)
 	stored.Assign(6, 0)
 	stored.Assign(8, 5)
-	if err := l.writeEpochs(stored); err != nil {
+	if err := l.epochs.write(stored); err != nil {
 		t.Fatal(err)
 	}
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
-	if got, want := mustOpen(t, o).RecentEpochs(), []kafka.EpochStart{{Epoch: 8, Start: 6}}; !slices.Equal(got, want) {
+	if got, want := mustOpen(t, o).epochs.Recent(), []kafka.EpochStart{{Epoch: 8, Start: 6}}; !slices.Equal(got, want) {
 		t.Errorf("got epochs %v, want %v", got, want)
 	}
 }
@@ -131,7 +131,7 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			appendAs(t, l, 9, 8)
 			appendAs(t, l, 10, 8)
 			l.SetHighWatermark(11)
-			if _, err := l.DeleteRecordsTo(2); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(2); err != nil {
 				t.Fatal(err)
 			}
 			if err := errors.Join(l.Close(), lose(mem, l.dir.At(checkpoint.EpochsFile))); err != nil {
@@ -142,7 +142,7 @@ func TestLostEpochCheckpointIsRebuilt(t *testing.T) {
 			for range 2 {
 				l = mustOpen(t, o)
 				wantStart(t, l, 2, 2)
-				epochs, late := l.RecentEpochs(), l.DeletionNote().LateEpochStart
+				epochs, late := l.epochs.Recent(), l.deletions.Note().LateEpochStart
 				if err := l.Close(); err != nil || !slices.Equal(epochs, []kafka.EpochStart{{Epoch: 6, Start: 2}, {Epoch: 8, Start: 9}}) || late != 9 {
 					t.Fatalf("got epochs %v and late epoch start %d: %v", epochs, late, err)
 				}
@@ -183,8 +183,8 @@ func TestTornTailDoesNotDiscreditRebuiltEpochs(t *testing.T) {
 			storagetest.Overwrite(t, mem, l.active().log.Name(), position, 0)
 			o.Files, o.RecoveryPoint = NewFiles(mem, 8), 9
 			l = mustOpen(t, o)
-			if _, gap := l.Gap(); gap || l.LogEnd() != 9 || l.LatestEpoch() != 6 {
-				t.Errorf("got gap %t, log end offset %d and epoch %d; want false, 9 and 6", gap, l.LogEnd(), l.LatestEpoch())
+			if _, gap := l.Gap(); gap || l.LogEnd() != 9 || l.epochs.Latest() != 6 {
+				t.Errorf("got gap %t, log end offset %d and epoch %d; want false, 9 and 6", gap, l.LogEnd(), l.epochs.Latest())
 			}
 		})
 	}
@@ -196,11 +196,11 @@ func TestLateEpochStartOfALostBatch(t *testing.T) {
 	o := testOptions(t, mem, "/data/orders-3")
 	l := mustOpen(t, o)
 	appendN(t, l, 5, 1, 100, 6)
-	if err := l.RecordLateEpochStart(stampedBatch(t, 9, 8), 10); err != nil {
+	if err := l.deletions.RecordLateEpochStart(stampedBatch(t, 9, 8), 10); err != nil {
 		t.Fatal(err)
 	}
 	o.Files = NewFiles(mem, 8) // Simulate a process crash.
-	if got := mustOpen(t, o).DeletionNote().LateEpochStart; got != 4 {
+	if got := mustOpen(t, o).deletions.Note().LateEpochStart; got != 4 {
 		t.Errorf("got late epoch start %d, want 4", got)
 	}
 }
@@ -212,10 +212,10 @@ func TestLateEpochStartInAnEmptiedSegment(t *testing.T) {
 	l := mustOpen(t, o)
 	appendN(t, l, 5, 1, 100, 6)
 	appendAs(t, l, 9, 8)
-	if err := errors.Join(l.TruncateTo(9), l.RecordLateEpochStart(stampedBatch(t, 9, 8), 10)); err != nil {
+	if err := errors.Join(l.TruncateTo(9), l.deletions.RecordLateEpochStart(stampedBatch(t, 9, 8), 10)); err != nil {
 		t.Fatal(err)
 	}
-	if end, late := l.LogEnd(), l.DeletionNote().LateEpochStart; end != 9 || late != 9 {
+	if end, late := l.LogEnd(), l.deletions.Note().LateEpochStart; end != 9 || late != 9 {
 		t.Errorf("got log end offset %d and late epoch start %d, want 9 and 9", end, late)
 	}
 }
@@ -224,7 +224,7 @@ func TestLateEpochStartInAnEmptiedSegment(t *testing.T) {
 func watchedLog(t *testing.T, segmentBytes int64) *Log {
 	t.Helper()
 	o := testOptions(t, pebblevfs.NewMem(), "/data/orders-3")
-	o.Config.SegmentBytes, o.Lost = segmentBytes, func(Loss) {}
+	o.Config.SegmentBytes, o.DetectLoss = segmentBytes, true
 	l := mustOpen(t, o)
 	appendN(t, l, 5, 1, 100, 6)
 	return l

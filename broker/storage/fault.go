@@ -56,7 +56,7 @@ func (l *Log) readFailed(err error, from kafka.Offset) error {
 	if errors.Is(err, batchscan.ErrLegacy) {
 		l.logger.Warn("cannot read stored messages in a format older than v2", "partition", l.options.Partition.String(), "offset", int64(from), "error", err)
 	} else {
-		l.confirmCorruption(err)
+		l.corruptions.confirm(err)
 	}
 	return wireError(err)
 }
@@ -78,21 +78,21 @@ func (l *Log) searchFailed(err error) error {
 	return l.fail(err)
 }
 
-// confirmCorruption examines the batch that err refers to, unless it is known to be corrupt, and reports whether there is corruption. l.appending must not be
+// confirm examines the batch that err refers to, unless it is known to be corrupt, and reports whether there is corruption. Log.appending must not be
 // held.
-func (l *Log) confirmCorruption(err error) bool {
+func (cs *Corruptions) confirm(err error) bool {
 	var where *batchscan.Error
 	if !errors.As(err, &where) {
 		return false
 	}
-	for _, s := range *l.segments.Load() {
+	for _, s := range *cs.log.segments.Load() {
 		if s.log.Name() != where.File {
 			continue
 		}
 		if slices.ContainsFunc(s.corruptions(), func(c Corruption) bool { return c.Position == where.Position || errors.Is(err, c.Err) }) {
 			return true
 		}
-		found, _ := l.inspect(s, s.around(where.Position)) // The caller has an error already, and the next read repeats the examination.
+		found, _ := cs.inspect(s, s.around(where.Position)) // The caller has an error already, and the next read repeats the examination.
 		return found
 	}
 	return false

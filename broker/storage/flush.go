@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"hash/maphash"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
@@ -11,7 +10,6 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
-	"kvorum/internal/vfs"
 )
 
 // Flush makes all appended records durable and advances the recovery point to the log end offset at the time of the call. Appends and reads can run
@@ -31,7 +29,7 @@ func (l *Log) flush() error {
 	if err := l.flushRecords(); err != nil {
 		return err
 	}
-	return l.failFlush(l.syncManifest())
+	return l.failFlush(l.derived.syncManifest())
 }
 
 // failFlush takes the log offline unless err is nil.
@@ -55,7 +53,7 @@ func (l *Log) flushRecords() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.truncation.remove(), w.rollMarkers.Remove(), l.updateManifest())
+		err = errors.Join(l.truncation.remove(), w.rollMarkers.Remove(), l.derived.updateManifest())
 	}
 	if err != nil {
 		return l.failFlush(err)
@@ -65,11 +63,7 @@ func (l *Log) flushRecords() error {
 }
 
 // RequestFlush requests a background Flush.
-func (l *Log) RequestFlush() {
-	if l.options.WantsFlush != nil {
-		l.options.WantsFlush(l)
-	}
-}
+func (l *Log) RequestFlush() { l.owner.Schedule(l, FlushTask) }
 
 // pendingWork lists what a flush must fsync to advance the recovery point to end.
 type pendingWork struct {
@@ -105,12 +99,12 @@ func (l *Log) pending() (pendingWork, error) {
 		}
 		w.segments, w.sizes = append(w.segments, s), append(w.sizes, s.size.Load())
 	}
-	for _, at := range l.snapshots {
+	for _, at := range l.snapshots.offsets {
 		if at >= point {
 			w.snapshots = append(w.snapshots, at)
 		}
 	}
-	w.epochs = l.changedEpochs(w.end)
+	w.epochs = l.epochs.takeChanges(w.end)
 	w.rollMarkers = l.rollMarkers.Take(func(kafka.Offset) bool { return true })
 	l.dir.newFiles, l.dir.newDir, l.rolled, l.unflushed = false, false, false, 0
 	return w, nil
@@ -128,7 +122,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		if err := l.check(); err != nil { // The directory may belong to another log by now.
 			return err
 		}
-		if err := l.writeEpochs(w.epochs); err != nil {
+		if err := l.epochs.write(w.epochs); err != nil {
 			return err
 		}
 	}
@@ -138,7 +132,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	for _, at := range w.snapshots {
-		if err := l.syncSnapshot(at); err != nil {
+		if err := l.snapshots.sync(at); err != nil {
 			return err
 		}
 	}
@@ -147,8 +141,8 @@ func (l *Log) syncPending(w pendingWork) error {
 			return err
 		}
 	}
-	if w.newDir && l.options.SyncParent != nil {
-		return l.options.SyncParent()
+	if w.newDir {
+		return l.owner.SyncParent()
 	}
 	return nil
 }
@@ -168,54 +162,6 @@ func (l *Log) syncSegment(s *segment, size int64, sealed bool) error {
 	}
 	return errors.Join(s.offsets.File().Sync(), s.times.File().Sync())
 }
-
-// syncSnapshot makes a snapshot durable, and its history file if it has one.
-func (l *Log) syncSnapshot(at kafka.Offset) error {
-	history := l.dir.At(sidecar.ProducerHistory.At(at))
-	_, err := l.dir.FS.Stat(history)
-	if err == nil {
-		err = syncFile(l.dir.FS, history)
-	}
-	if err != nil && !errors.Is(err, errNotExist) {
-		return err
-	}
-	return syncFile(l.dir.FS, l.dir.At(logfile.Name(at, logfile.Snapshot)))
-}
-
-func syncFile(fsys vfs.FS, path string) error {
-	f, err := vfs.OpenReadWrite(fsys, path)
-	if err != nil {
-		return err
-	}
-	return vfs.SyncAndClose(f, path)
-}
-
-// changedEpochs returns a copy of the epochs of the records before end, or nil if the checkpoint file already contains exactly those. An epoch that
-// starts at end has no records yet, so it need not be durable, and Open drops it. Becoming the leader of a log without appending to it therefore
-// causes no I/O.
-func (l *Log) changedEpochs(end kafka.Offset) *checkpoint.Epochs {
-	l.epochLock.Lock()
-	defer l.epochLock.Unlock()
-	if !l.newEpochs {
-		return nil
-	}
-	e, err := checkpoint.ParseEpochs(checkpoint.EpochsFile, l.epochs.Append(nil))
-	if err != nil {
-		panic(fmt.Sprintf("storage: cannot parse encoded leader epochs: %v", err))
-	}
-	l.newEpochs = e.TruncateEnd(end)
-	sum := sumOf(e)
-	if sum == l.epochSum {
-		return nil
-	}
-	l.epochSum = sum
-	return e
-}
-
-var epochSeed = maphash.MakeSeed()
-
-// sumOf returns a hash of the encoded leader epoch checkpoint.
-func sumOf(e *checkpoint.Epochs) uint64 { return maphash.Bytes(epochSeed, e.Append(nil)) }
 
 // Close makes the log durable, writes a producer snapshot so that the next Open has nothing to replay, and closes the files. For an offline log it
 // only closes the files. Outstanding Slices remain valid until they are released.
@@ -258,12 +204,12 @@ func (l *Log) complete() (none bool, err error) {
 	if l.fresh() {
 		return true, nil
 	}
-	err = l.seal(l.active())
-	if err == nil && (len(l.snapshots) > 0 || l.hasProducers()) {
-		err = l.writeSnapshot(l.LogEnd())
+	err = l.derived.seal(l.active())
+	if err == nil && (len(l.snapshots.offsets) > 0 || l.producers.needsSnapshot()) {
+		err = l.producers.writeSnapshot(l.LogEnd())
 	}
 	if err == nil {
-		err = l.saveManifest(true)
+		err = l.derived.saveManifest(true)
 	}
 	return false, err
 }
@@ -291,15 +237,9 @@ func (l *Log) writeRest() error {
 		return err
 	}
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
-		return l.writeEpochs(w.epochs)
+		return l.epochs.write(w.epochs)
 	}
 	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), l.dir.manifest.Revision(checkpoint.EpochsFile)+1))
-}
-
-func (l *Log) hasProducers() bool {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Len() > 0 || !l.producersKnown()
 }
 
 // errRemoved is the reason why a removed log is offline.

@@ -74,7 +74,7 @@ func TestOpensApache(t *testing.T) {
 				for v := range batch.All(want) {
 					first, last = min(first, v.BaseOffset()), v.EndOffset()
 				}
-				if l.LogStart() != first || l.LogEnd() != last || l.LatestEpoch() != 0 {
+				if l.LogStart() != first || l.LogEnd() != last || l.epochs.Latest() != 0 {
 					t.Fatalf("clean %v: %d to %d, want %d to %d", clean, l.LogStart(), l.LogEnd(), first, last)
 				}
 				if err := l.Close(); err != nil {
@@ -126,7 +126,7 @@ func TestDerivedFilesOfApache(t *testing.T) {
 	for _, dir := range []string{"testdata/apache/3.9.2/t-log-0", "testdata/apache/4.3.1/t-log-0"} {
 		at := copyOf(t, dir)
 		before := mustOpen(t, withClean(testOptions(t, vfs.Default, at), true))
-		producers := before.Producers()
+		producers := before.producers.All()
 		aborted, err := before.AbortedTransactions(0, before.LogEnd())
 		if err != nil || len(aborted) != 2 || len(producers) == 0 {
 			t.Fatalf("%d aborted transactions, %d producers: %v", len(aborted), len(producers), err)
@@ -148,10 +148,10 @@ func TestDerivedFilesOfApache(t *testing.T) {
 		if got, err := l.AbortedTransactions(0, l.LogEnd()); err != nil || !reflect.DeepEqual(got, aborted) {
 			t.Errorf("aborted %v, want %v: %v", got, aborted, err)
 		}
-		if got := l.Producers(); len(got) != len(producers) {
+		if got := l.producers.All(); len(got) != len(producers) {
 			t.Errorf("producers %v, want %v", got, producers)
 		}
-		for i, got := range l.Producers() {
+		for i, got := range l.producers.All() {
 			want, _ := producers[i].Last()
 			if last, _ := got.Last(); got.ID != producers[i].ID || last.LastSequence != want.LastSequence || last.LastOffset != want.LastOffset ||
 				got.Epoch != producers[i].Epoch {
@@ -321,7 +321,7 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	if end := l.LogEnd(); end != 21 {
 		t.Fatalf("got log end offset %d, want 21", end)
 	}
-	if p := l.Producers(); len(p) != 1 || p[0].LastSequence() != 20 {
+	if p := l.producers.All(); len(p) != 1 || p[0].LastSequence() != 20 {
 		t.Fatalf("producers %+v", p)
 	}
 	if _, err := l.AppendLeader(storagetest.Records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); err != nil {

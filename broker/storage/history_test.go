@@ -122,8 +122,8 @@ func TestReplacementInheritsOnlySharedHistory(t *testing.T) {
 		mustSucceed(t, l.TruncateFullyAndStartAt(7))
 		_, err := l.AppendFollower(b.AppendTo(nil, 7, epoch), testNow)
 		mustSucceed(t, err)
-		l.InheritProducers(old)
-		if inherited := slices.Equal(l.Producers()[0].Batches(), old.Producers()[0].Batches()); inherited != shared {
+		l.Succeed(old)
+		if inherited := slices.Equal(l.producers.All()[0].Batches(), old.producers.All()[0].Batches()); inherited != shared {
 			t.Errorf("copy in leader epoch %d: inherited the earlier batches: %t, want %t", epoch, inherited, shared)
 		}
 	}

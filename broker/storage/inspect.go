@@ -68,7 +68,7 @@ type examination struct {
 const wholeSegment = math.MaxInt64 / 2
 
 // examine returns the corrupt ranges among the selected batches. It acquires no lock and records nothing.
-func (l *Log) examine(s segmentState, e examination) (found []Corruption, err error) {
+func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruption, err error) {
 	if s.bytes > 0 && e.file == nil {
 		if e.file, err = s.log.Acquire(); err != nil {
 			return nil, err
@@ -76,8 +76,8 @@ func (l *Log) examine(s segmentState, e examination) (found []Corruption, err er
 		defer s.log.Release()
 	}
 	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end, Indexed: s.indexed}
-	if l.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
-		file.Epochs = l
+	if cs.log.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
+		file.Epochs = &cs.log.epochs
 	}
 	if e.start == nil {
 		e.start = new(s.boundaryBefore(file, e.from))
@@ -86,7 +86,7 @@ func (l *Log) examine(s segmentState, e examination) (found []Corruption, err er
 	defer w.Release()
 	add := func(from, to batchscan.Cursor, cause error) {
 		found = merged(found, []Corruption{{
-			Partition: l.options.Partition, File: file.Path, Segment: s.base, Position: from.Position, Bytes: to.Position - from.Position,
+			Partition: cs.log.options.Partition, File: file.Path, Segment: s.base, Position: from.Position, Bytes: to.Position - from.Position,
 			From: from.Offset, To: to.Offset, Err: cause,
 		}})
 	}
@@ -170,52 +170,53 @@ func (s *segment) around(position int64) examination {
 	return examination{from: entry.Last, bytes: position - entry.Position}
 }
 
-// recordCorruption examines the batch that an error refers to, or else the batch at offset from, and records what it finds. l.appending must be held.
-func (l *Log) recordCorruption(s *segment, cause error, from kafka.Offset) {
+// record examines the batch that an error refers to, or else the batch at offset from, and records what it finds. Log.appending must be held.
+func (cs *Corruptions) record(s *segment, cause error, from kafka.Offset) {
 	e := examination{from: from}
 	var where *batchscan.Error
 	if errors.As(cause, &where) && where.File == s.log.Name() {
 		e = s.around(where.Position)
 	}
-	found, _ := l.examine(l.stateOf(s), e) // The caller has an error already, and the next read repeats the examination.
-	l.addCorruptions(s, found)
+	found, _ := cs.examine(cs.log.stateOf(s), e) // The caller has an error already, and the next read repeats the examination.
+	cs.add(s, found)
 }
 
 // inspect examines a segment without blocking appends, and records what it finds. It returns filecache.ErrGone if the log has changed concurrently.
-func (l *Log) inspect(s *segment, e examination) (found bool, err error) {
+func (cs *Corruptions) inspect(s *segment, e examination) (found bool, err error) {
+	l := cs.log
 	l.appending.Lock()
 	state := l.stateOf(s)
 	l.appending.Unlock()
-	ranges, err := l.examine(state, e)
+	ranges, err := cs.examine(state, e)
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if !l.current(state) {
 		return false, filecache.ErrGone
 	}
-	l.addCorruptions(s, ranges)
+	cs.add(s, ranges)
 	return len(ranges) > 0, err
 }
 
 // inspectAt is like inspect for the segment that contains offset e.from. Its errors are protocol errors.
-func (l *Log) inspectAt(e examination) error {
+func (cs *Corruptions) inspectAt(e examination) error {
 	for {
-		if err := l.check(); err != nil {
+		if err := cs.log.check(); err != nil {
 			return err
 		}
-		all := *l.segments.Load()
-		if _, err := l.inspect(all[max(floor(all, e.from), 0)], e); !errors.Is(err, filecache.ErrGone) {
-			return l.searchFailed(err)
+		all := *cs.log.segments.Load()
+		if _, err := cs.inspect(all[max(floor(all, e.from), 0)], e); !errors.Is(err, filecache.ErrGone) {
+			return cs.log.searchFailed(err)
 		}
 	}
 }
 
 // Inspect verifies the batch that contains an offset, and the later batches of its segment that start within the given number of bytes. It records any
 // corruption, and fails only if it cannot read the segment.
-func (l *Log) Inspect(from kafka.Offset, bytes int64) error {
-	return l.inspectAt(examination{from: from, bytes: bytes})
+func (cs *Corruptions) Inspect(from kafka.Offset, bytes int64) error {
+	return cs.inspectAt(examination{from: from, bytes: bytes})
 }
 
 // MarkMissing records the gap that contains an offset as corruption, because records are known to belong there. It does nothing if there is no such gap.
-func (l *Log) MarkMissing(at kafka.Offset) error {
-	return l.inspectAt(examination{from: at, missing: []kafka.Offset{at}})
+func (cs *Corruptions) MarkMissing(at kafka.Offset) error {
+	return cs.inspectAt(examination{from: at, missing: []kafka.Offset{at}})
 }

@@ -8,10 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/tier"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -41,9 +43,6 @@ type Options struct {
 	LogStart, RecoveryPoint kafka.Offset
 	// HasLogStart is true if LogStart is 0 because the checkpoint specifies that value, as it does for a tiered log.
 	HasLogStart bool
-	// ConfirmUntiered reports whether up-to-date metadata confirms that the topic is not tiered. Until then, a log that has been tiered retains its log start
-	// offset, because its config may come from an old metadata image. It may be called with the log's locks held. If it is nil, the config is trusted.
-	ConfirmUntiered func() bool
 	// Cleaned is the log's entry in cleaner-offset-checkpoint, or 0. Directory is the ID of the log directory. Both serve only the deletion state.
 	Cleaned   kafka.Offset
 	Directory kafka.DirectoryID
@@ -56,43 +55,20 @@ type Options struct {
 	// Both serve only to detect a loss or corruption.
 	HighWatermark kafka.Offset
 	HadSegments   bool
-	// Lost is called by Open if the log has lost records, before the evidence changes. If Lost is nil, the log neither
-	// detects losses nor maintains a segment list.
-	Lost func(Loss)
-	// FirstSegment is called with the log's locks held when an empty log gets a segment file. It may be nil.
-	FirstSegment func(*Log)
+	// DetectLoss makes the log maintain a segment list, and report its losses to Owner.Lost.
+	DetectLoss bool
 
 	// ProducerExpirationMs is producer.id.expiration.ms.
 	ProducerExpirationMs int64
-	// ProducerReset returns the partition's producer reset in the broker's latest metadata. It may be nil, and is called with the log's locks held.
-	ProducerReset func() kafka.ProducerReset
-	// EverMirrored reports whether the topic is or was a mirror topic in that metadata. It may be nil, and is called like ProducerReset.
-	EverMirrored func() bool
 	// Jitter is the fraction of segment.jitter.ms that this log subtracts from its roll time. The caller picks it at random from [0, 1), so that logs
 	// that were created together do not roll together.
 	Jitter float64
 	NowMs  int64
 
+	Owner  Owner        // nil means Standalone
 	Logger *slog.Logger // nil disables logging
-
-	// WantsFlush is called after a roll or a truncation to request a background Flush. Failed is called when a read or a write fails, after which the
-	// log returns KAFKA_STORAGE_ERROR. Both may be nil. They are called with the log's locks held and must not call the log.
-	WantsFlush func(*Log)
-	// FlushedByTime is called when the log receives a config that sets flush.ms. It may be nil.
-	FlushedByTime func()
-	// NeedsRepair is called when corruption is found, and when the log may lack its prefix. NeedsRetention is called when
-	// another replica makes a new claim, which SelectExpired picks up. Both may be nil. They are called with the log's locks held and must not call the log.
-	NeedsRepair, NeedsRetention func()
 	// Rebuilds counts the rebuilds of corrupt or missing derived files. It may be nil.
 	Rebuilds *atomic.Int64
-
-	Failed func(*Log, error)
-	// LowerRecoveryPoint is called by a truncation below the recovery point, before any bytes are removed. The new recovery point must be durable when
-	// it returns, or recovery after a crash would trust data that was never fsynced. It may be nil.
-	LowerRecoveryPoint func(*Log, kafka.Offset) error
-	// SyncParent makes the name of Dir durable. Many logs can share one fsync. It is called with the log's locks held, and may be nil if Dir is already
-	// durable.
-	SyncParent func() error
 	// Disk monitors the disk that contains Dir, for HasSpaceFor and for stall detection. It is nil if the disk is not monitored.
 	Disk *diskspace.Disk
 	// WAL is the write-ahead log of the log directory. If it is set, an append never waits for the fsync that flush.messages requires, and the caller must
@@ -102,71 +78,50 @@ type Options struct {
 
 // Log is one partition on disk. It is safe for concurrent use. Appends and other modifications are serialized. Reads wait for neither appends nor
 // fsyncs.
+//
+// Log itself owns the segments, their offsets and their durability. Each other kind of state has its own type, and the package comment lists them.
 type Log struct {
 	options Options
-	dir     *partitionDir
+	owner   Owner
 	logger  *slog.Logger
 
 	config  atomic.Pointer[settings]
 	failure atomic.Pointer[error] // not nil if the log is offline
 	closed  atomic.Bool
-
-	// segments is sorted by base offset and is never empty. The slice is copy-on-write.
-	segments atomic.Pointer[[]*segment]
-
-	start, end, high atomic.Int64
-	// unstable is the first unstable offset, or noUnstable.
-	unstable atomic.Int64
-	// startFile is the offset in the name of the start file, or NoOffset. copied is the offset below which the local records are also remote, or 0.
-	// Both change only with appending held.
-	startFile, copied atomic.Int64
-	// expired and evicted are the offsets below which local retention and a full disk have selected the segments of a tiered log. See SelectedEnd.
-	expired, evicted atomic.Int64
-	// presumedTiered is true while the files suggest that the log is tiered and the metadata has neither confirmed nor refuted that.
-	presumedTiered atomic.Bool
 	// topicConfirmed is true once ConfirmTopic has been called.
 	topicConfirmed atomic.Bool
 
-	deletions deletions
-	derived   derivedFiles
+	dir         *partitionDir
+	list        segmentList
+	epochs      LeaderEpochs
+	producers   Producers
+	snapshots   snapshotFiles
+	deletions   Deletions
+	tiering     Tiering
+	corruptions Corruptions
+	derived     derivedFiles
 
-	list segmentList
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment
 	// if something other than a write changed that file last, and otherwise 0.
 	loss       *Loss
 	restoredNs int64
 
+	// segments is sorted by base offset and is never empty. The slice is copy-on-write.
+	segments  atomic.Pointer[[]*segment]
+	end, high atomic.Int64
 	// truncations counts the truncations of the log. A task that rewrites segments must start over if the count changes.
 	truncations atomic.Int64
 
 	// appending serializes all modifications of the log.
 	appending sync.Mutex
-	unflushed int64          // number of records since a Flush was last started or due
-	rolled    bool           // a segment was sealed since the last Flush
-	snapshots []kafka.Offset // offsets of the producer snapshots, ascending
+	unflushed int64 // number of records since a Flush was last started or due
+	rolled    bool  // a segment was sealed since the last Flush
 	// rollMarkers holds the roll markers that no Flush has taken over.
 	rollMarkers sidecar.Markers
-	// corruptMarkers has a marker for the first offset of each corrupt range.
-	corruptMarkers sidecar.Markers
 	// truncating is true while the active segment has batches beyond the log end offset.
 	truncating bool
-
-	// producing guards producers. It is acquired after appending, and is held across neither write(2) nor fsync.
-	producing sync.Mutex
-	producers *producer.State
-	// suspended is the corrupt range that prevents a replay of the producer state, or nil. replaying is true during a replay, and producing guards it.
-	suspended atomic.Pointer[Corruption]
-	replaying bool
-	reset     knownReset // guarded by appending
 	// markerCheckedIn is the leader epoch for which markMirrored has run.
 	markerCheckedIn kafka.LeaderEpoch
-
-	// epochLock guards the leader epochs, which requests read concurrently with appends.
-	epochLock sync.Mutex
-	epochs    *checkpoint.Epochs
-	newEpochs bool           // the checkpoint file is out of date
-	epochSum  uint64         // sumOf the checkpoint file; 0 if unknown
-	hidden    []hiddenEpochs // does not change after the log is opened
 
 	// flushing serializes fsyncs. It is acquired before appending.
 	flushing      sync.Mutex
@@ -175,7 +130,40 @@ type Log struct {
 	truncation    truncationMarker
 }
 
-const noUnstable = int64(1<<63 - 1)
+// newLog returns a log without segments.
+func newLog(o Options) *Log {
+	dir := newPartitionDir(o)
+	l := &Log{options: o, owner: o.Owner, dir: dir, logger: dir.logger, markerCheckedIn: kafka.NoEpoch}
+	if l.owner == nil {
+		l.owner = Standalone{}
+	}
+	l.list.dir, l.snapshots.dir, l.truncation.dir = dir, dir, dir
+	l.producers.log, l.deletions.log, l.tiering.log, l.corruptions.log, l.derived.log = l, l, l, l, l
+	l.epochs = LeaderEpochs{dir: dir, logEnd: &l.end, starts: new(checkpoint.Epochs)}
+	l.rollMarkers, l.corruptions.markers = dir.Markers(sidecar.RollMarker, nil), dir.Markers(sidecar.CorruptionMarker, nil)
+	l.deletions.startFile.Store(int64(kafka.NoOffset))
+	l.deletions.state.Store(new(deletion.State))
+	l.due.from.Store(noneDue)
+	l.storeConfig(o.Config)
+	l.producers.state, l.producers.reset = producer.New(o.LogStart, o.ProducerExpirationMs), knownReset{l.owner.ProducerReset(), kafka.NoEpoch}
+	l.producers.state.SetReset(l.producers.reset.LeaderEpoch, false)
+	return l
+}
+
+// Epochs returns the leader epoch cache.
+func (l *Log) Epochs() *LeaderEpochs { return &l.epochs }
+
+// Producers returns the producer state.
+func (l *Log) Producers() *Producers { return &l.producers }
+
+// Deletions returns the owner of the log start offset and the deletion state.
+func (l *Log) Deletions() *Deletions { return &l.deletions }
+
+// Tiering returns the log's view of remote storage.
+func (l *Log) Tiering() *Tiering { return &l.tiering }
+
+// Corruptions returns the record of the corrupt ranges.
+func (l *Log) Corruptions() *Corruptions { return &l.corruptions }
 
 // Partition returns the partition that the log stores.
 func (l *Log) Partition() kafka.TopicPartition { return l.options.Partition }
@@ -187,7 +175,7 @@ func (l *Log) TopicID() kafka.TopicID { return l.options.TopicID }
 func (l *Log) Dir() string { return l.dir.Path }
 
 // LogStart returns the log start offset, which is the first offset of the partition. See also LocalStart.
-func (l *Log) LogStart() kafka.Offset { return kafka.Offset(l.start.Load()) }
+func (l *Log) LogStart() kafka.Offset { return kafka.Offset(l.deletions.start.Load()) }
 
 // LogEnd returns the log end offset, which is the offset of the next record.
 func (l *Log) LogEnd() kafka.Offset { return kafka.Offset(l.end.Load()) }
@@ -200,7 +188,7 @@ func (l *Log) LastStable() kafka.Offset {
 	if planted.Is(planted.ShowOpenTransactions) {
 		return l.HighWatermark()
 	}
-	return kafka.Offset(min(l.high.Load(), l.unstable.Load()))
+	return kafka.Offset(min(l.high.Load(), l.producers.unstable.Load()))
 }
 
 // RecoveryPoint returns the offset below which all records are fsynced.
@@ -211,18 +199,18 @@ func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
 // SetConfig replaces the config, effective from the next append.
 func (l *Log) SetConfig(c LogConfig) {
-	wasTiered := l.MayBeTiered()
+	wasTiered := l.tiering.State() != tier.Local
 	l.storeConfig(c)
 	if wasTiered {
-		l.ReconcileTiering()
+		l.tiering.Reconcile()
 	}
 }
 
 func (l *Log) storeConfig(c LogConfig) {
 	c.Tiered = c.Tiered && canTier(l.options.Partition.Topic)
 	l.config.Store(newSettings(c))
-	if c.FlushesByTime() && l.options.FlushedByTime != nil {
-		l.options.FlushedByTime()
+	if c.FlushesByTime() {
+		l.owner.Schedule(l, TimedFlushTask)
 	}
 }
 
@@ -234,37 +222,6 @@ func sizeOf(all []*segment) (n int64) {
 		n += s.size.Load()
 	}
 	return n
-}
-
-// SetHighWatermark moves the high watermark forward or backward, clamps it to the log's offset range, and returns the new value.
-func (l *Log) SetHighWatermark(hw kafka.Offset) kafka.Offset {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	hw = min(max(hw, l.LocalStart()), l.LogEnd())
-	l.high.Store(int64(hw))
-	l.producers.HighWatermark(hw)
-	l.publishUnstable()
-	return hw
-}
-
-// publishUnstable publishes the first unstable offset. l.producing must be held. The value is at least the log start offset, because retention does
-// not wait for open transactions, and consumers that were directed below the log start offset could never make progress.
-func (l *Log) publishUnstable() {
-	if !l.replaying {
-		l.publishUnstableBefore(l.suspended.Load())
-	}
-}
-
-// publishUnstableBefore is like publishUnstable for a state that is suspended at a corrupt range, unless c is nil.
-func (l *Log) publishUnstableBefore(c *Corruption) {
-	first, ok := l.producers.FirstUnstable()
-	if !ok {
-		first = kafka.Offset(noUnstable)
-	}
-	if c != nil { // A transaction may start anywhere after the batches that were replayed.
-		first = min(first, l.producers.End(), c.From)
-	}
-	l.unstable.Store(int64(max(first, l.LogStart())))
 }
 
 // active returns the active segment.
@@ -305,13 +262,60 @@ func (l *Log) Err() error {
 func (l *Log) fail(cause error) error {
 	if l.failure.CompareAndSwap(nil, &cause) || vfs.SyncFailed(cause) {
 		level := slog.LevelError
-		if vfs.Exhausted(cause) && l.options.Failed != nil {
+		if vfs.Exhausted(cause) && l.options.Owner != nil {
 			level = slog.LevelDebug // The owner logs one message for all affected logs.
 		}
 		l.logger.Log(context.Background(), level, "log went offline", "partition", l.options.Partition.String(), "dir", l.dir.Path, "error", cause)
-		if l.options.Failed != nil {
-			l.options.Failed(l, cause)
-		}
+		l.owner.Failed(l, cause)
 	}
 	return l.check()
+}
+
+// Succeed prepares a log to replace old, whose records it has copied. It takes over what is only in memory: the effect of ConfirmTopic and the copied end, so
+// that retention continues, and the producers' verification guards and last batches.
+func (l *Log) Succeed(old *Log) {
+	if old.topicConfirmed.Load() {
+		l.ConfirmTopic()
+	}
+	if copied := kafka.Offset(old.tiering.copied.Load()); copied > 0 {
+		l.tiering.SetCopiedEnd(copied, old.epochs.At(copied-1))
+	}
+	l.producers.inherit(old)
+}
+
+// TopicConfirmed reports whether ConfirmTopic has been called. Until then, the log's config must not delete anything.
+func (l *Log) TopicConfirmed() bool { return l.topicConfirmed.Load() }
+
+// ConfirmTopic records that the metadata has the log's topic ID, so that the log's config is not merely the default for an unknown or deleted topic.
+func (l *Log) ConfirmTopic() { l.topicConfirmed.Store(true) }
+
+// LocalStart returns the first offset that can be read from this log's segments. The records from LogStart up to it are in remote storage.
+func (l *Log) LocalStart() kafka.Offset { return max(l.LogStart(), l.FirstSegmentBase()) }
+
+// ActiveBase returns the base offset of the active segment. It acquires no lock.
+func (l *Log) ActiveBase() kafka.Offset { return l.active().base }
+
+// exclusively calls f with l.flushing and l.appending held, or returns filecache.ErrGone if the segment is no longer in the log.
+func (l *Log) exclusively(s *segment, f func(*segment) error) error {
+	l.flushing.Lock()
+	defer l.flushing.Unlock()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if !l.current(l.stateOf(s)) {
+		return filecache.ErrGone
+	}
+	return f(s)
+}
+
+// modify calls change with l.appending held, unless the log is closed or offline. An error of change takes the log offline.
+func (l *Log) modify(change func() error) error {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return err
+	}
+	if err := change(); err != nil {
+		return l.fail(err)
+	}
+	return nil
 }

@@ -111,8 +111,8 @@ func TestAppendReadReopen(t *testing.T) {
 		if got := storagetest.ReadAll(t, l, 30_000); !bytes.Equal(got, want) {
 			t.Fatalf("clean %v: read %d bytes, appended %d", clean, len(got), len(want))
 		}
-		if end := l.LogEnd(); l.LatestEpoch() != 7 || end < 106 {
-			t.Fatalf("clean %v: epoch %d, end %d", clean, l.LatestEpoch(), end)
+		if end := l.LogEnd(); l.epochs.Latest() != 7 || end < 106 {
+			t.Fatalf("clean %v: epoch %d, end %d", clean, l.epochs.Latest(), end)
 		}
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
@@ -262,7 +262,7 @@ func TestFlushMessages(t *testing.T) {
 			mem := pebblevfs.NewCrashableMem()
 			o := testOptions(t, mem, "/log")
 			o.Config.FlushMessages = 1
-			o.SyncParent = func() error { return vfs.SyncDir(mem, "/") }
+			ownerOf(&o).syncParent = func() error { return vfs.SyncDir(mem, "/") }
 			l := mustOpen(t, o)
 			for i := range 3 {
 				if err := add(l, storagetest.Records(2, 100, testNow)); err != nil {

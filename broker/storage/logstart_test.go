@@ -7,6 +7,7 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/tier"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -16,7 +17,7 @@ import (
 func (x *tiered) asApacheKafka() { x.remove(logfile.Deleted, sidecar.ProducerHistory.Suffix()) }
 
 func (x *tiered) useOldImage(c LogConfig) {
-	x.o.Config, x.o.ConfirmUntiered = c, func() bool { return false }
+	x.o.Config, ownerOf(&x.o).confirms = c, func() bool { return false }
 }
 
 func disabledConfig() LogConfig {
@@ -61,7 +62,7 @@ func TestAmbiguousCheckpoint(t *testing.T) {
 			x.stop(clean)
 			x.asApacheKafka()
 			current := false
-			x.o.LogStart, x.o.Config, x.o.ConfirmUntiered = 5, onTieringBroker(), func() bool { return current }
+			x.o.LogStart, x.o.Config, ownerOf(&x.o).confirms = 5, onTieringBroker(), func() bool { return current }
 			x.open()
 			x.retain()
 			x.stop(true)
@@ -76,9 +77,9 @@ func TestAmbiguousCheckpoint(t *testing.T) {
 				x.wantHistory()
 				return
 			}
-			x.ReconcileTiering()
+			x.tiering.Reconcile()
 			x.wantStarts(20, 20)
-			if x.retain(); x.MayBeTiered() {
+			if x.retain(); x.tiering.State() != tier.Local {
 				t.Error("the log still counts as tiered")
 			}
 		})
@@ -95,7 +96,7 @@ func TestOrdinaryRetentionIsNotMistakenForTiering(t *testing.T) {
 			x.SetConfig(defaultConfig())
 			x.fill()
 			x.must(x.Flush())
-			_, err := x.DeleteRecordsTo(20)
+			_, err := x.deletions.DeleteRecordsTo(20)
 			x.must(err)
 			x.retain()
 			x.stop(false) // The leader epoch checkpoint still starts at offset 0.
@@ -139,8 +140,8 @@ func TestCorruptFirstSegmentRetainsLogStart(t *testing.T) {
 	x.o.RecoveryPoint = 0
 	x.open()
 	x.wantStarts(0, 20)
-	if x.LogEnd() != 40 || x.Corruption() == nil {
-		t.Fatalf("got log end offset %d and corruption %v", x.LogEnd(), x.Corruption())
+	if x.LogEnd() != 40 || x.corruptions.First() == nil {
+		t.Fatalf("got log end offset %d and corruption %v", x.LogEnd(), x.corruptions.First())
 	}
 }
 
@@ -150,7 +151,7 @@ func TestMissingFirstLocalSegmentIsCorruption(t *testing.T) {
 		x.stop(clean)
 		x.remove(logfile.Name(20, logfile.Log))
 		x.open()
-		if c := x.Corruption(); c == nil || c.From != 20 || x.LogStart() != 0 || x.Loss() != nil {
+		if c := x.corruptions.First(); c == nil || c.From != 20 || x.LogStart() != 0 || x.Loss() != nil {
 			t.Fatalf("got corruption %+v, log start %d and loss %+v", c, x.LogStart(), x.Loss())
 		}
 	})
@@ -159,7 +160,7 @@ func TestMissingFirstLocalSegmentIsCorruption(t *testing.T) {
 func TestTruncationRetainsLogStart(t *testing.T) {
 	for _, c := range []struct{ to, localStart, end kafka.Offset }{{25, 20, 25}, {20, 20, 20}, {19, 5, 5}, {3, 3, 3}} {
 		x := newTail(t)
-		x.must(x.AdvanceStartDurably(5), x.TruncateTo(c.to))
+		x.must(x.deletions.AdvanceDurably(5), x.TruncateTo(c.to))
 		for range 2 {
 			x.wantStarts(min(5, c.to), c.localStart)
 			if x.LogEnd() != c.end {
@@ -193,8 +194,8 @@ func TestTieredLogIsNotShortened(t *testing.T) {
 
 func TestLogStartIsDurable(t *testing.T) {
 	for name, advance := range map[string]func(*tiered){
-		"DeleteRecordsTo":     func(x *tiered) { _, err := x.DeleteRecordsTo(15); x.must(err) },
-		"AdvanceStartDurably": func(x *tiered) { x.must(x.AdvanceStartDurably(15)) },
+		"DeleteRecordsTo": func(x *tiered) { _, err := x.deletions.DeleteRecordsTo(15); x.must(err) },
+		"AdvanceDurably":  func(x *tiered) { x.must(x.deletions.AdvanceDurably(15)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newTail(t)
@@ -225,10 +226,10 @@ func TestDisablingRetainsLogStart(t *testing.T) {
 			x.SetHighWatermark(40)
 			x.retain()
 			x.wantStarts(0, 20)
-			if !x.LacksPrefix() || x.HasUnreadablePrefix() {
-				t.Errorf("got LacksPrefix %t and HasUnreadablePrefix %t", x.LacksPrefix(), x.HasUnreadablePrefix())
+			if !x.tiering.State().LacksPrefix() || x.tiering.State() == tier.Stranded {
+				t.Errorf("got LacksPrefix %t and HasUnreadablePrefix %t", x.tiering.State().LacksPrefix(), x.tiering.State() == tier.Stranded)
 			}
-			x.must(x.AdvanceStartDurably(20))
+			x.must(x.deletions.AdvanceDurably(20))
 			x.wantRead(0, errcode.OffsetOutOfRange)
 			x.losePower()
 			x.o.Config, x.o.HasLogStart = tieredConfig(), true // Tiered storage was enabled again, and the checkpoint is still 0.

@@ -20,11 +20,11 @@ type Loss struct {
 // Loss returns what was found missing when the log was opened, or nil.
 func (l *Log) Loss() *Loss { return l.loss }
 
-// SuspectLoss records the owner's evidence that another program changed the files, and reports it to Options.Lost, which must be set. The owner may
+// SuspectLoss records the owner's evidence that another program changed the files, and reports it to Owner.Lost. The owner may
 // call it only after Open and before it shares the log.
 func (l *Log) SuspectLoss(reason string) {
 	l.loss = &Loss{Reason: reason, Suspected: true}
-	l.options.Lost(*l.loss)
+	l.owner.Lost(*l.loss)
 }
 
 // HasSegmentFile reports whether the log has a segment on disk. The owner may call it only before it shares the log.
@@ -64,11 +64,11 @@ func (l *Log) AcceptGap() error {
 func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	gap, ok := l.Gap()
 	if !ok {
-		return kafka.EpochOffset{Epoch: l.LatestEpoch(), Offset: l.LogEnd()}, l.RecentEpochs()
+		return kafka.EpochOffset{Epoch: l.epochs.Latest(), Offset: l.LogEnd()}, l.epochs.Recent()
 	}
 	if gap <= l.LogStart() {
 		return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: l.LogEnd()}, nil
 	}
-	epochs := slices.DeleteFunc(l.RecentEpochs(), func(e kafka.EpochStart) bool { return e.Start >= gap })
-	return kafka.EpochOffset{Epoch: l.EpochAt(gap - 1), Offset: gap}, epochs
+	epochs := slices.DeleteFunc(l.epochs.Recent(), func(e kafka.EpochStart) bool { return e.Start >= gap })
+	return kafka.EpochOffset{Epoch: l.epochs.At(gap - 1), Offset: gap}, epochs
 }

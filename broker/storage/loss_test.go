@@ -9,8 +9,8 @@ import (
 
 func TestOpenLowersAStaleRecoveryPoint(t *testing.T) {
 	o, lowered := testOptions(t, vfs.Default, t.TempDir()), kafka.NoOffset
-	o.RecoveryPoint, o.Lost = 40, func(Loss) {}
-	o.LowerRecoveryPoint = func(_ *Log, to kafka.Offset) error {
+	o.RecoveryPoint, o.DetectLoss = 40, true
+	ownerOf(&o).lower = func(to kafka.Offset) error {
 		lowered = to
 		return nil
 	}

@@ -3,7 +3,6 @@ package storage
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
@@ -15,8 +14,9 @@ import (
 // A log records the sizes of its segments and the checksums of its derived files in a manifest (docs/internals/formats/checksums.md). Open takes the
 // checksums over without reading the files. The manifest is saved by the flush that follows a change, and by Close.
 
-// derivedFiles is the state that a log needs to verify and rebuild its derived files.
+// derivedFiles records, verifies and rebuilds the files that can be derived from the batches or from memory, such as the indexes.
 type derivedFiles struct {
+	log *Log
 	// inherited is true if Open found no manifest, as after Apache Kafka or an earlier release.
 	inherited bool
 	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
@@ -25,8 +25,6 @@ type derivedFiles struct {
 	unsynced bool
 	// rebuilding serializes the rebuilds that run without Log.appending, and is acquired before it.
 	rebuilding sync.Mutex
-	// needsRemoteSnapshot is true from a replay that lacked the state of the remote records until RestoreRemoteSnapshot succeeds.
-	needsRemoteSnapshot atomic.Bool
 }
 
 // unlessExhausted ignores a full disk, for a write that CheckDerived repeats.
@@ -37,28 +35,29 @@ func unlessExhausted(err error) error {
 	return err
 }
 
-// saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. l.flushing and l.appending
+// saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. Log.flushing and Log.appending
 // must be held.
-func (l *Log) saveManifest(closed bool) error {
+func (d *derivedFiles) saveManifest(closed bool) error {
+	l := d.log
 	m, list := l.dir.manifest, l.segments.Load()
 	if l.fresh() {
 		return nil
 	}
-	if l.derived.saved == list && !closed {
+	if d.saved == list && !closed {
 		return m.Save()
 	}
-	l.derived.saved = list
+	d.saved = list
 	for i, s := range *list {
 		sealed := i < len(*list)-1
 		if sealed && s.synced.Load() < s.size.Load() && (*list)[i+1].base > l.RecoveryPoint() {
-			l.derived.saved = nil
+			d.saved = nil
 		} else if sealed || closed {
-			l.derived.unsynced = l.derived.unsynced || sealed && (s.recorded == nil || !s.recorded.Sealed)
+			d.unsynced = d.unsynced || sealed && (s.recorded == nil || !s.recorded.Sealed)
 			s.record(m, sealed)
 		}
 	}
 	if closed {
-		m.SetClosed(manifest.Closed{End: l.LogEnd(), HighWatermark: l.HighWatermark(), HasSnapshot: len(l.snapshots) > 0 || l.hasProducers()})
+		m.SetClosed(manifest.Closed{End: l.LogEnd(), HighWatermark: l.HighWatermark(), HasSnapshot: len(l.snapshots.offsets) > 0 || l.producers.needsSnapshot()})
 	}
 	if !l.TopicID().IsZero() {
 		m.SetTopicID(l.TopicID())
@@ -82,29 +81,29 @@ func (s *segment) record(m *manifest.Manifest, sealed bool) {
 	}
 }
 
-// updateManifest is like saveManifest for a caller that holds only l.flushing.
-func (l *Log) updateManifest() error {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if l.check() != nil { // The directory may already belong to another log.
+// updateManifest is like saveManifest for a caller that holds only Log.flushing.
+func (d *derivedFiles) updateManifest() error {
+	d.log.appending.Lock()
+	defer d.log.appending.Unlock()
+	if d.log.check() != nil { // The directory may already belong to another log.
 		return nil
 	}
-	return l.saveManifest(false)
+	return d.saveManifest(false)
 }
 
-// syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. l.flushing must be held.
-func (l *Log) syncManifest() error {
-	if !l.derived.unsynced && !l.dir.manifest.Incomplete() || l.check() != nil {
+// syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. Log.flushing must be held.
+func (d *derivedFiles) syncManifest() error {
+	if !d.unsynced && !d.log.dir.manifest.Incomplete() || d.log.check() != nil {
 		return nil
 	}
-	err := l.dir.manifest.Sync()
-	l.derived.unsynced = err != nil
+	err := d.log.dir.manifest.Sync()
+	d.unsynced = err != nil
 	return unlessExhausted(err)
 }
 
-// unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. l.flushing must be held until then.
-func (l *Log) unrecord(segments []*segment) error {
-	m := l.dir.manifest
+// unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. Log.flushing must be held until then.
+func (d *derivedFiles) unrecord(segments []*segment) error {
+	m := d.log.dir.manifest
 	for _, s := range segments {
 		s.recorded = nil
 		m.Delete(logfile.Name(s.base, logfile.Log))
@@ -114,8 +113,8 @@ func (l *Log) unrecord(segments []*segment) error {
 }
 
 // unrecordFrom calls unrecord if a truncation to an offset may remove recorded bytes. Most truncations remove only recent appends.
-func (l *Log) unrecordFrom(to kafka.Offset) error {
-	all := *l.segments.Load()
+func (d *derivedFiles) unrecordFrom(to kafka.Offset) error {
+	all := *d.log.segments.Load()
 	affected := all[max(floor(all, to), 0):]
 	if !slices.ContainsFunc(affected, func(s *segment) bool {
 		if s.recorded == nil || s.recorded.Sealed {
@@ -126,7 +125,7 @@ func (l *Log) unrecordFrom(to kafka.Offset) error {
 	}) {
 		return nil
 	}
-	return l.unrecord(affected)
+	return d.unrecord(affected)
 }
 
 // ClosedHighWatermark returns the high watermark at the clean shutdown of a log that was just opened, or NoOffset if it is unknown.

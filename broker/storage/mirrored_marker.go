@@ -11,10 +11,10 @@ import (
 // markMirrored creates the marker when a log with records enters a leader epoch, if it needs one. A topic becomes a mirror topic only with a new epoch.
 // The marker is durable after the next Flush. l.appending must be held.
 func (l *Log) markMirrored(epoch kafka.LeaderEpoch) error {
-	if l.options.EverMirrored == nil || epoch == l.markerCheckedIn {
+	if epoch == l.markerCheckedIn {
 		return nil
 	}
-	if l.options.EverMirrored() {
+	if l.owner.EverMirrored() {
 		if err := l.createMirroredMarker(); err != nil {
 			return err
 		}

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/recovery"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
@@ -30,7 +28,7 @@ func Open(o Options) (*Log, error) {
 		l.fenceCorruption,
 		l.flushTruncation,
 		l.flushRecovered,
-		l.reconcileTiering,
+		l.tiering.reconcile,
 		l.closeFiles,
 	} {
 		if err := step(); err != nil {
@@ -43,27 +41,9 @@ func Open(o Options) (*Log, error) {
 // NewEmpty returns the log of a new partition without any file I/O. CreateDir or the first append creates the directory (see dir.go).
 func NewEmpty(o Options) *Log {
 	l := &loader{Log: newLog(o)}
-	l.epochs, l.dir.uncreated, l.deletions.adopted = new(checkpoint.Epochs), true, true
+	l.dir.uncreated, l.deletions.adopted = true, true
 	l.initOffsets(l.initEmptyAt(o.LogStart))
 	return l.Log
-}
-
-func newLog(o Options) *Log {
-	dir := newPartitionDir(o)
-	l := &Log{options: o, dir: dir, logger: dir.logger}
-	l.list.dir, l.truncation.dir = dir, dir
-	l.rollMarkers, l.corruptMarkers = dir.Markers(sidecar.RollMarker, nil), dir.Markers(sidecar.CorruptionMarker, nil)
-	l.startFile.Store(int64(kafka.NoOffset))
-	l.deletions.state.Store(new(deletion.State))
-	l.due.from.Store(noneDue)
-	l.storeConfig(o.Config)
-	l.producers = producer.New(o.LogStart, o.ProducerExpirationMs)
-	l.markerCheckedIn = kafka.NoEpoch
-	if o.ProducerReset != nil {
-		l.reset = knownReset{o.ProducerReset(), kafka.NoEpoch}
-		l.producers.SetReset(l.reset.LeaderEpoch, false)
-	}
-	return l
 }
 
 // loader opens a log. The log is not shared yet, so the loader's methods need none of its locks. They must not rely on LogStart or LogEnd, which are 0 until
@@ -91,7 +71,7 @@ func (l *loader) load() error {
 		return err
 	}
 	lacksEpochs := l.plan.RemotePrefix && evidence.EpochsLost
-	if l.epochSum == 0 || l.epochs.Len() == 0 && l.hasFlushedRecords(all) {
+	if l.epochs.sum == 0 || l.epochs.starts.Len() == 0 && l.hasFlushedRecords(all) {
 		damaged, err := l.rebuildEpochs(all)
 		if err != nil {
 			return err
@@ -111,12 +91,12 @@ func (l *loader) load() error {
 	}
 	// Such a replica cannot compare its log with others, locate its remote records or tell their open transactions, so it must be replaced if another
 	// one is intact.
-	if o.Lost != nil && (lacksEpochs || l.plan.LacksRemoteProducers(l.snapshots, trusted)) {
+	if o.DetectLoss && (lacksEpochs || l.plan.LacksRemoteProducers(l.snapshots.offsets, trusted)) {
 		l.list.lowerGap(o.LogStart)
 		l.list.dirty = true
 	}
 	if o.LogStart > end { // All records that remain have been deleted. verify still compares the log with its other checkpoints.
-		if o.Lost == nil && !l.storesStart(o.LogStart) {
+		if !o.DetectLoss && !l.deletions.storesStart(o.LogStart) {
 			return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", o.LogStart, end)
 		}
 		l.reportLoss(l.plan.LossBeforeStart(end, l.deletions.file.state.Proven()))
@@ -133,30 +113,20 @@ func (l *loader) readFiles() (all []*segment, err error) {
 	if l.names, err = l.completeInterruptedOps(); err != nil {
 		return nil, err
 	}
-	l.corruptMarkers, l.rollMarkers = l.dir.Markers(sidecar.CorruptionMarker, l.names), l.dir.Markers(sidecar.RollMarker, l.names)
-	l.snapshots = logfile.Offsets(l.names, logfile.Snapshot)
-	for _, read := range []func([]string) error{l.loadManifest, l.loadEpochs, l.loadDeletions, l.findStartFile, l.truncation.load} {
+	l.corruptions.markers, l.rollMarkers = l.dir.Markers(sidecar.CorruptionMarker, l.names), l.dir.Markers(sidecar.RollMarker, l.names)
+	l.snapshots.offsets = logfile.Offsets(l.names, logfile.Snapshot)
+	for _, read := range []func([]string) error{l.loadManifest, l.deletions.load, l.deletions.findStartFile, l.truncation.load} {
 		if err := read(l.names); err != nil {
 			return nil, err
 		}
 	}
-	if l.corruptMarkers.Len() == 0 {
-		l.confirmedEpochs = l.epochs.All()
+	if err := l.epochs.load(); err != nil {
+		return nil, err
+	}
+	if l.corruptions.markers.Len() == 0 {
+		l.confirmedEpochs = l.epochs.starts.All()
 	}
 	return l.openSegments()
-}
-
-func (l *loader) loadEpochs([]string) (err error) {
-	if l.epochs, err = checkpoint.LoadEpochs(l.dir.FS, l.dir.Path, l.dir.manifest); err != nil {
-		if !errors.Is(err, checkpoint.ErrCorrupt) {
-			return err
-		}
-		l.logger.Warn("ignoring a corrupt leader epoch checkpoint", "partition", l.options.Partition.String(), "error", err)
-		l.epochs = new(checkpoint.Epochs)
-	} else {
-		l.epochSum = sumOf(l.epochs)
-	}
-	return nil
 }
 
 // evidence collects the input of recovery.Decide.
@@ -164,10 +134,10 @@ func (l *loader) evidence(all []*segment) recovery.Evidence {
 	o, c := &l.options, l.config.Load()
 	e := recovery.Evidence{
 		LogStart: o.LogStart, HasLogStart: o.HasLogStart, RecoveryPoint: o.RecoveryPoint, Clean: o.Clean,
-		Listed: l.list.bases, RollMarkers: l.rollMarkers.All(), StoredStart: kafka.NoOffset, StartFile: l.savedStart(),
+		Listed: l.list.bases, RollMarkers: l.rollMarkers.All(), StoredStart: kafka.NoOffset, StartFile: l.deletions.savedStart(),
 		Reaches: func(base, at kafka.Offset) bool { return l.reaches(all[floor(all, base)], at) },
-		Epochs:  l.epochs.All(), EpochsLost: l.epochSum == 0 || !slices.Contains(l.names, checkpoint.EpochsFile),
-		TopicTiered: c.usesRemote(), BrokerTiers: c.brokerTiers, ConfirmsUntiered: l.confirmedUntiered,
+		Epochs:  l.epochs.starts.All(), EpochsLost: l.epochs.sum == 0 || !slices.Contains(l.names, checkpoint.EpochsFile),
+		TopicTiered: c.EnablesTiering(), BrokerTiers: c.brokerTiers, ConfirmsUntiered: l.owner.ConfirmsUntiered,
 	}
 	if file := l.deletions.file; file.name != "" {
 		e.StoredStart = file.state.Start
@@ -181,7 +151,7 @@ func (l *loader) evidence(all []*segment) recovery.Evidence {
 // applyPlan records the missing segments and the log start offset. It returns all segments, including the missing ones.
 func (l *loader) applyPlan(all []*segment) ([]*segment, error) {
 	for _, r := range l.plan.Missing {
-		if err := l.markCorrupt(Corruption{From: r.From, To: r.To}); err != nil {
+		if err := l.corruptions.mark(Corruption{From: r.From, To: r.To}); err != nil {
 			return nil, err
 		}
 		i := floor(all, r.From)
@@ -196,11 +166,11 @@ func (l *loader) applyPlan(all []*segment) ([]*segment, error) {
 		all = slices.Insert(all, i+1, s)
 	}
 	l.options.LogStart = l.plan.Start
-	l.presumedTiered.Store(l.plan.Presumed)
+	l.tiering.presumed.Store(l.plan.Presumed)
 	if !l.plan.StartFile {
 		return all, nil
 	}
-	return all, l.saveStart(l.plan.Start)
+	return all, l.deletions.saveStart(l.plan.Start)
 }
 
 // closeFiles closes the files that Open has used, because an idle log holds no file descriptors.
@@ -217,14 +187,14 @@ func (l *loader) closeFiles() error {
 func (l *loader) initEmptyAt(base kafka.Offset) kafka.Offset {
 	l.dir.newDir = true
 	l.segments.Store(&[]*segment{freshSegment(l.dir, base, l.options.NowMs, l.prepare)})
-	l.producers.Clear(base)
+	l.producers.state.Clear(base)
 	return base
 }
 
 // findLog loads the segments and returns the log end offset. If there are no segments, it starts an empty log.
 func (l *loader) findLog(all []*segment) (kafka.Offset, error) {
 	if len(all) == 0 {
-		if err := l.dropSnapshotsDurably(0); err != nil {
+		if err := l.snapshots.dropDurablyFrom(0); err != nil {
 			return 0, err
 		}
 		return l.initEmptyAt(l.options.LogStart), nil
@@ -246,19 +216,15 @@ func (l *loader) initOffsets(end kafka.Offset) {
 	if !l.plan.RemotePrefix {
 		start = local
 	}
-	l.start.Store(int64(start))
+	l.deletions.setStart(start)
 	l.end.Store(int64(end))
-	l.high.Store(int64(local))
 	point := min(l.options.RecoveryPoint, end)
 	if l.options.Clean {
 		point = end
 	}
 	l.recoveryPoint.Store(int64(point))
-	l.newEpochs = l.epochs.TruncateEnd(end) || l.newEpochs
-	l.newEpochs = l.epochs.TruncateStart(start) || l.newEpochs
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.LogStart(start)
-	l.producers.HighWatermark(local)
-	l.publishUnstable()
+	l.epochs.truncateEnd(end)
+	l.epochs.truncateStart(start)
+	l.producers.advanceStart(start)
+	l.SetHighWatermark(local)
 }

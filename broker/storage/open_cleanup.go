@@ -126,7 +126,7 @@ func (l *loader) uses(name string) bool {
 	case nil, sidecar.PatchSpool:
 		return false
 	case sidecar.SegmentList: // A list that the log does not maintain would become stale.
-		return l.options.Lost != nil
+		return l.options.DetectLoss
 	case sidecar.DeletionState:
 		_, intact := parseDeletionsName(name)
 		return intact

@@ -17,7 +17,7 @@ import (
 // fiveSegments returns a flushed log with two batches of the same size in each of the segments at offsets 0, 2, 4, 6 and 8.
 func fiveSegments(t *testing.T, fsys vfs.FS) *Log {
 	o := testOptions(t, fsys, "/data")
-	o.Lost = func(loss Loss) { t.Errorf("got %+v", loss) }
+	o.DetectLoss, ownerOf(&o).lost = true, func(loss Loss) { t.Errorf("got %+v", loss) }
 	l := mustOpen(t, o)
 	for range 5 {
 		must(t, l.Roll(testNow))
@@ -46,7 +46,7 @@ func TestCorruptEndOfASwapRemovesNoOtherSegment(t *testing.T) {
 		second, err2 := logfile.Read(fs, l.dir.At(logfile.Name(2, logfile.Log)))
 		second[len(second)/2+7-bit/8] ^= 1 << (bit % 8)
 		group := (*l.segments.Load())[:2]
-		must(t, errors.Join(err1, err2, l.Close(), l.list.remove(group[1:], false), l.unrecord(group)))
+		must(t, errors.Join(err1, err2, l.Close(), l.list.remove(group[1:], false), l.derived.unrecord(group)))
 		must(t, logfile.Write(fs, l.dir.At(logfile.Name(0, logfile.Log+logfile.Swap)), append(first, second...)))
 		l = recovered(t, l)
 		var bases []kafka.Offset
@@ -54,7 +54,7 @@ func TestCorruptEndOfASwapRemovesNoOtherSegment(t *testing.T) {
 			bases = append(bases, s.base)
 		}
 		intact, _ := scrubInSteps(t, l)
-		if c := l.Corruptions(); !slices.Equal(bases, []kafka.Offset{0, 4, 6, 8}) || intact != 9 || len(c) != 1 || c[0].From != 3 || c[0].To != 4 {
+		if c := l.corruptions.All(); !slices.Equal(bases, []kafka.Offset{0, 4, 6, 8}) || intact != 9 || len(c) != 1 || c[0].From != 3 || c[0].To != 4 {
 			t.Fatalf("bit %d: got segments %v, %d intact batches and corruption %+v; want only offset 3 to be corrupt", bit, bases, intact, c)
 		}
 	}

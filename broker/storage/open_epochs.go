@@ -31,7 +31,7 @@ type epochScan struct {
 func (l *loader) rebuildEpochs(all []*segment) (damaged bool, err error) {
 	l.logger.Warn("rebuilding the leader epoch checkpoint from the local batches", "partition", l.options.Partition.String())
 	l.dir.countRebuild()
-	l.epochSum, l.newEpochs = 0, true
+	l.epochs.sum, l.epochs.dirty = 0, true
 	var scan epochScan
 	for i, s := range all {
 		if i == 0 {
@@ -73,15 +73,15 @@ func (l *loader) scanEpochs(s *segment, scan *epochScan) error {
 			scan.stop(flushed || h.Base > scan.previous && l.wasFlushed(h.Base))
 			return nil
 		}
-		if h.Epoch >= 0 && l.epochs.TruncateAbove(h.Epoch) && l.wasFlushed(h.Base) { // The batch checksum does not cover the epoch.
+		if h.Epoch >= 0 && l.epochs.starts.TruncateAbove(h.Epoch) && l.wasFlushed(h.Base) { // The batch checksum does not cover the epoch.
 			scan.damaged = true
 		}
-		// deletionState would limit the proofs to a log start offset that is not set yet.
-		if state := *l.deletions.state.Load(); h.Base > max(scan.end, state.LateEpochStart) && h.Epoch > l.LatestEpoch() {
+		// Deletions.current would limit the proofs to a log start offset that is not set yet.
+		if state := *l.deletions.state.Load(); h.Base > max(scan.end, state.LateEpochStart) && h.Epoch > l.epochs.Latest() {
 			state.LateEpochStart = h.Base
 			l.deletions.state.Store(&state)
 		}
-		l.assign(h.Epoch, h.Base)
+		l.epochs.assign(h.Epoch, h.Base)
 		position, scan.previous, scan.end = h.End(), scan.end, h.Last+1
 	}
 	return nil
@@ -93,14 +93,14 @@ func (s *epochScan) stop(flushed bool) { s.damaged, s.torn = s.damaged || flushe
 // storeLateEpochStart makes the LateEpochStart of a log that has been loaded durable. rebuildEpochs may have raised it, and a power loss may have taken the
 // batch that started late.
 func (l *loader) storeLateEpochStart() error {
-	s := l.deletionState().LimitLateEpochStart(l.LogEnd())
+	s := l.deletions.current().LimitLateEpochStart(l.LogEnd())
 	l.deletions.state.Store(&s)
 	if s.LateEpochStart != l.deletions.file.state.LateEpochStart {
-		if err := l.saveDeletions(s); err != nil && !vfs.Exhausted(err) {
+		if err := l.deletions.save(s); err != nil && !vfs.Exhausted(err) {
 			return err
 		}
 	}
-	return l.syncDeletions()
+	return l.deletions.sync()
 }
 
 // suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
@@ -110,13 +110,13 @@ func (l *loader) suspendEpochs(all []*segment) {
 	if l.plan.RemotePrefix {
 		from = max(from, all[0].base)
 	}
-	for _, e := range l.epochs.All() {
+	for _, e := range l.epochs.starts.All() {
 		if e.Start >= from {
 			e.Start = max(e.Start, all[0].base) // Retention may have deleted the segment in which the epoch started.
 			l.unverifiedEpochs = append(l.unverifiedEpochs, e)
 		}
 	}
-	l.newEpochs = l.epochs.TruncateEnd(from) || l.newEpochs
+	l.epochs.truncateEnd(from)
 }
 
 // deriveEpoch records the epoch of a recovered batch that starts at offset base. after is the end offset of the previous batch, which may be in an earlier
@@ -129,13 +129,13 @@ func (l *loader) deriveEpoch(epoch kafka.LeaderEpoch, after, base kafka.Offset) 
 		return
 	}
 	if base >= l.options.RecoveryPoint {
-		l.newEpochs = l.epochs.TruncateAbove(epoch) || l.newEpochs
-		fetched := base <= l.deletionState().LateEpochStart
+		l.epochs.dirty = l.epochs.starts.TruncateAbove(epoch) || l.epochs.dirty
+		fetched := base <= l.deletions.current().LateEpochStart
 		for _, e := range l.unverifiedEpochs {
 			if after <= e.Start && e.Start <= base && (e.Epoch == epoch || e.Epoch < epoch && !fetched) {
-				l.assign(e.Epoch, e.Start)
+				l.epochs.assign(e.Epoch, e.Start)
 			}
 		}
 	}
-	l.assign(epoch, base)
+	l.epochs.assign(epoch, base)
 }

@@ -27,14 +27,14 @@ func (l *loader) reaches(s *segment, at kafka.Offset) bool {
 // precede any replay. The segments from index scanned on may be torn, and recovery examines their markers.
 func (l *loader) findShortSegments(all []*segment, scanned int) error {
 	for i, s := range all[:len(all)-1] {
-		for _, at := range l.corruptMarkers.All() {
+		for _, at := range l.corruptions.markers.All() {
 			if floor(all, at) == i && (i < scanned || s.size.Load() == 0) {
 				if err := l.restoreCorruption(s, at); err != nil {
 					return err
 				}
 			}
 		}
-		if err := l.checkSize(s, s.size.Load()); err != nil {
+		if err := l.corruptions.checkSize(s, s.size.Load()); err != nil {
 			return err
 		}
 		if s.corrupt() && s.size.Load() == 0 && s.recorded == nil {
@@ -100,7 +100,7 @@ func (l *loader) completeIndexes(all []*segment) error {
 		}
 		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
 		l.dir.countRebuild()
-		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
+		if err := l.derived.rebuildIndexes(s, s.size.Load()); err != nil {
 			return err
 		}
 	}
@@ -156,7 +156,7 @@ func (l *loader) loadManifest(names []string) (err error) {
 	m := l.dir.manifest
 	l.derived.inherited = !m.StartAt(l.options.NowMs)
 	if id, ok := m.TopicID(); ok && id == l.TopicID() {
-		_, err = l.checkTopicID()
+		_, err = l.derived.checkTopicID()
 	} else if ok && !l.TopicID().IsZero() { // The manifest describes another topic.
 		for _, name := range m.Names() {
 			m.Delete(name)
@@ -177,17 +177,17 @@ func (l *loader) reconcileManifest() error {
 				m.Delete(name)
 				outdated = outdated || i >= 0 // A log that restarts below its first segment rewrites the manifest.
 			}
-		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots, base)) {
+		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots.offsets, base)) {
 			m.DeleteSnapshot(base)
 		}
 	}
 	if outdated {
-		if err := l.unrecord(all[len(all)-1:]); err != nil {
+		if err := l.derived.unrecord(all[len(all)-1:]); err != nil {
 			return err
 		}
 	}
 	if l.derived.inherited {
 		l.deletions.foreignEnd.Store(int64(l.LogEnd()))
 	}
-	return l.saveManifest(l.derived.inherited && l.options.Clean)
+	return l.derived.saveManifest(l.derived.inherited && l.options.Clean)
 }

@@ -13,7 +13,7 @@ import (
 // rewrites the list, so that a crash cannot remove the evidence before the owner has recorded the loss.
 func (l *loader) verify() error {
 	o := &l.options
-	if o.Lost == nil {
+	if !o.DetectLoss {
 		return nil
 	}
 	loaded := recovery.Loaded{
@@ -25,8 +25,8 @@ func (l *loader) verify() error {
 	}
 	l.reportLoss(loaded.Loss())
 	// Above a stale recovery point, recovery would trust new records that were never flushed.
-	if l.LogEnd() < o.RecoveryPoint && o.LowerRecoveryPoint != nil {
-		if err := o.LowerRecoveryPoint(l.Log, l.RecoveryPoint()); err != nil {
+	if l.LogEnd() < o.RecoveryPoint {
+		if err := l.owner.LowerRecoveryPoint(l.RecoveryPoint()); err != nil {
 			return err
 		}
 	}
@@ -36,14 +36,14 @@ func (l *loader) verify() error {
 // fenceCorruption keeps the known corrupt ranges from affecting leader epoch lookups and new appends.
 func (l *loader) fenceCorruption() error {
 	l.findHiddenEpochs()
-	return l.rollPastCorruption(l.options.NowMs)
+	return l.corruptions.rollPast(l.options.NowMs)
 }
 
 // reportLoss tells the owner about the first evidence of a loss. An empty reason does nothing.
 func (l *loader) reportLoss(reason string) {
-	if reason != "" && l.loss == nil && l.options.Lost != nil && !planted.Is(planted.TrustLostLog) {
+	if reason != "" && l.loss == nil && l.options.DetectLoss && !planted.Is(planted.TrustLostLog) {
 		l.loss = &Loss{Reason: reason}
-		l.options.Lost(*l.loss)
+		l.owner.Lost(*l.loss)
 	}
 }
 
@@ -62,33 +62,33 @@ func (l *loader) relist() error {
 // restoreCorruptions examines the marked offsets that loading the log has not explained, and removes the markers of those that are intact.
 func (l *loader) restoreCorruptions() error {
 	all := *l.segments.Load()
-	for _, at := range l.corruptMarkers.All() {
+	for _, at := range l.corruptions.markers.All() {
 		if i := floor(all, at); i >= 0 && at < l.LogEnd() {
 			if err := l.restoreCorruption(all[i], at); err != nil {
 				return err
 			}
 		}
 	}
-	return l.dropCorruptMarkers()
+	return l.corruptions.dropMarkers()
 }
 
 func (l *loader) restoreCorruption(s *segment, marked kafka.Offset) error {
 	if _, known := s.corruptionAt(marked); known {
 		return nil
 	}
-	found, err := l.examine(l.stateOf(s), examination{from: marked, missing: []kafka.Offset{marked}})
-	l.addCorruptions(s, found)
+	found, err := l.corruptions.examine(l.stateOf(s), examination{from: marked, missing: []kafka.Offset{marked}})
+	l.corruptions.add(s, found)
 	return err
 }
 
-// findHiddenEpochs sets l.hidden for a log that was just loaded.
+// findHiddenEpochs sets l.corruptions.hidden for a log that was just loaded.
 func (l *loader) findHiddenEpochs() {
-	for _, c := range slices.Backward(l.Corruptions()) {
-		if n := len(l.hidden); n > 0 && l.hidden[n-1].from == c.To {
-			l.hidden[n-1].from = c.From
-		} else if e := l.EpochAt(c.To); e != l.EpochAt(c.To-1) && !slices.Contains(l.confirmedEpochs, kafka.EpochStart{Epoch: e, Start: c.To}) &&
+	for _, c := range slices.Backward(l.corruptions.All()) {
+		if n := len(l.corruptions.hidden); n > 0 && l.corruptions.hidden[n-1].from == c.To {
+			l.corruptions.hidden[n-1].from = c.From
+		} else if e := l.epochs.At(c.To); e != l.epochs.At(c.To-1) && !slices.Contains(l.confirmedEpochs, kafka.EpochStart{Epoch: e, Start: c.To}) &&
 			!l.headerShowsEpoch(c) {
-			l.hidden = append(l.hidden, hiddenEpochs{c.From, c.To})
+			l.corruptions.hidden = append(l.corruptions.hidden, hiddenEpochs{c.From, c.To})
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (l *loader) headerShowsEpoch(c Corruption) bool {
 	w := batchscan.Headers(f, c.File)
 	defer w.Release()
 	h, err := w.Next(c.Position, c.after().Position)
-	return err == nil && h.After() == c.after() && h.Base == c.From && h.Epoch == l.EpochAt(c.From)
+	return err == nil && h.After() == c.after() && h.Base == c.From && h.Epoch == l.epochs.At(c.From)
 }
 
 // flushRecovered flushes a log with flush.messages=1 after recovery. A kill can leave records in the page cache that were still waiting for their flush.
@@ -112,4 +112,21 @@ func (l *loader) flushRecovered() error {
 		return nil
 	}
 	return l.Flush()
+}
+
+// adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.
+func (l *loader) adoptDeletions() error {
+	s := l.deletions.current()
+	if l.deletions.file.name == "" {
+		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
+		s.Compaction = s.Compaction.Extend(s.Purge.End, l.epochs.At(s.Purge.End-1))
+	}
+	if s.Purge.End > 0 && s.Purge.ID == 0 { // A crash may also have interrupted a purge.
+		s.Purge = s.Purge.Complete(0, l.deletions.purgeSalt(l.options.NowMs))
+	}
+	l.deletions.state.Store(&s)
+	if l.deletions.adopted = true; l.deletions.savedStart() == kafka.NoOffset {
+		return nil
+	}
+	return l.deletions.storeBesideStartFile()
 }

@@ -115,7 +115,7 @@ func (x *machine) batch(id kafka.ProducerID) []byte {
 // epoch returns the lowest valid epoch for the next records. Epochs never decrease, even if the log has forgotten the epoch of its last records. That
 // happens after a truncation at the log end offset when all records have been deleted.
 func (x *machine) epoch() kafka.LeaderEpoch {
-	epoch := max(x.l.LatestEpoch(), 0)
+	epoch := max(x.l.epochs.Latest(), 0)
 	for _, v := range x.m.batches {
 		epoch = max(epoch, v.Epoch())
 	}
@@ -261,7 +261,7 @@ func (x *machine) HighWatermark(t *rapid.T) {
 
 func (x *machine) DeleteRecords(t *rapid.T) {
 	to := kafka.Offset(rapid.Int64Range(0, int64(x.m.high)).Draw(t, "to"))
-	start, err := x.l.DeleteRecordsTo(to)
+	start, err := x.l.deletions.DeleteRecordsTo(to)
 	x.m.start = max(x.m.start, to)
 	if err != nil || start != x.m.start {
 		t.Fatalf("start %d, want %d: %v", start, x.m.start, err)
@@ -283,7 +283,7 @@ func (x *machine) RemoveSegments(t *rapid.T) {
 // batches. Removing segments does not remove producers, but recovery starts from the remaining data.
 func (x *machine) stillKnown() map[kafka.ProducerID]int32 {
 	still := map[kafka.ProducerID]int32{}
-	for _, e := range x.l.Producers() {
+	for _, e := range x.l.producers.All() {
 		still[e.ID] = producer.Increment(e.LastSequence(), 1)
 	}
 	for id, next := range x.known() {
@@ -340,8 +340,8 @@ func (x *machine) Check(t *rapid.T) {
 	var size int64
 	for _, v := range x.m.batches {
 		size += int64(v.Size())
-		if at := max(v.BaseOffset(), x.m.start); at <= v.LastOffset() && l.EpochAt(at) != v.Epoch() {
-			t.Fatalf("offset %d: got epoch %d, want %d", at, l.EpochAt(at), v.Epoch())
+		if at := max(v.BaseOffset(), x.m.start); at <= v.LastOffset() && l.epochs.At(at) != v.Epoch() {
+			t.Fatalf("offset %d: got epoch %d, want %d", at, l.epochs.At(at), v.Epoch())
 		}
 	}
 	if l.Size() != size {

@@ -9,8 +9,9 @@ import (
 // InheritCompaction durably records the compaction of the log from which records are about to be appended. records may be empty, because a source that has
 // nothing more can also reveal that this log is overcompacted. committed is the source's high watermark, which stands for its log end offset if awaited is
 // deletion.Unchecked.
-func (l *Log) InheritCompaction(source deletion.Compaction, awaited deletion.Presence, records []byte, committed kafka.Offset) error {
-	if max(source.End, l.deletions.state.Load().Compaction.End) <= l.LogEnd() {
+func (d *Deletions) InheritCompaction(source deletion.Compaction, awaited deletion.Presence, records []byte, committed kafka.Offset) error {
+	l := d.log
+	if max(source.End, d.state.Load().Compaction.End) <= l.LogEnd() {
 		return nil
 	}
 	l.appending.Lock()
@@ -18,10 +19,10 @@ func (l *Log) InheritCompaction(source deletion.Compaction, awaited deletion.Pre
 	if err := l.check(); err != nil {
 		return err
 	}
-	s, end := l.deletionState(), l.LogEnd()
+	s, end := d.current(), l.LogEnd()
 	old := s.Compaction
 	if old.Awaits(source, end) && lacksAwaited(old, awaited, end, records, committed) {
-		s.Compaction = old.Truncate(s.Start, end, l.purgeSalt(l.options.NowMs))
+		s.Compaction = old.Truncate(s.Start, end, d.purgeSalt(l.options.NowMs))
 	}
 	if len(records) > 0 {
 		s.Compaction = s.Copying(source, end)
@@ -29,7 +30,7 @@ func (l *Log) InheritCompaction(source deletion.Compaction, awaited deletion.Pre
 	if s.Compaction == old {
 		return nil
 	}
-	if err := l.storeDeletions(s); err != nil {
+	if err := d.store(s); err != nil {
 		return l.fail(err)
 	}
 	return nil
@@ -50,27 +51,27 @@ func lacksAwaited(c deletion.Compaction, awaited deletion.Presence, end kafka.Of
 }
 
 // divergedFrom reports whether a source relies on records that this log will never have. A log without a later epoch may still fetch them.
-func (l *Log) divergedFrom(source deletion.Compaction) bool {
-	return l.LatestEpoch() > source.Epoch && source.PresenceIn(l.EpochEnd(source.Epoch)) == deletion.Absent
+func (d *Deletions) divergedFrom(source deletion.Compaction) bool {
+	return d.log.epochs.Latest() > source.Epoch && source.PresenceIn(d.log.epochs.End(source.Epoch)) == deletion.Absent
 }
 
 // Loses reports whether a source's version of the range may lack values, because the source has diverged or has a loss that the log does not share.
 func (p *Patch) Loses(source deletion.Compaction) bool {
 	l := p.repair.l
-	return l.DeletionNote().Compaction.PatchLoses(source, p.From, l.divergedFrom(source))
+	return l.deletions.Note().Compaction.PatchLoses(source, p.From, l.deletions.divergedFrom(source))
 }
 
 // inheritCompaction durably records the compaction of the patches' sources. l.appending must be held.
 func (r *SegmentRepair) inheritCompaction(nowMs int64) error {
-	l, s := r.l, r.l.deletionState()
+	l, s := r.l, r.l.deletions.current()
 	for _, p := range r.Patches {
-		to := kafka.EpochOffset{Epoch: l.EpochAt(p.Next - 1), Offset: p.Next}
+		to := kafka.EpochOffset{Epoch: l.epochs.At(p.Next - 1), Offset: p.Next}
 		for _, source := range p.Sources {
-			s.Compaction = s.Compaction.Patch(source, p.From, to, l.divergedFrom(source), l.purgeSalt(nowMs))
+			s.Compaction = s.Compaction.Patch(source, p.From, to, l.deletions.divergedFrom(source), l.deletions.purgeSalt(nowMs))
 		}
 	}
-	if s == l.deletionState() {
+	if s == l.deletions.current() {
 		return nil
 	}
-	return l.storeDeletions(s)
+	return l.deletions.store(s)
 }

@@ -52,8 +52,9 @@ type Patch struct {
 }
 
 // BeginRepair finds all corrupt ranges in the segment with the given base offset. The caller must close the result.
-func (l *Log) BeginRepair(ctx context.Context, base kafka.Offset, nowMs int64) (*SegmentRepair, error) {
-	if err := l.rollPastCorruption(nowMs); err != nil {
+func (cs *Corruptions) BeginRepair(ctx context.Context, base kafka.Offset, nowMs int64) (*SegmentRepair, error) {
+	l := cs.log
+	if err := cs.rollPast(nowMs); err != nil {
 		return nil, l.searchFailed(err)
 	}
 	all := *l.segments.Load()
@@ -90,7 +91,7 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 	defer s.log.Release()
 	f = vfs.ZeroUnreadable(f)
 	if !s.surveyed.Load() {
-		if _, err := r.l.inspect(s, examination{from: s.base, bytes: wholeSegment, file: f, each: until(ctx)}); err != nil {
+		if _, err := r.l.corruptions.inspect(s, examination{from: s.base, bytes: wholeSegment, file: f, each: until(ctx)}); err != nil {
 			return err
 		}
 		s.surveyed.Store(true)
@@ -149,12 +150,12 @@ func (p *Patch) Check(v batch.View, from kafka.Offset) error {
 		return err
 	}
 	l := p.repair.l
-	own := l.EpochAt(v.LastOffset())
+	own := l.epochs.At(v.LastOffset())
 	sameHistory := own == v.Epoch() || (own == kafka.NoEpoch || v.Epoch() == kafka.NoEpoch) && v.LastOffset() < l.HighWatermark()
-	if next := l.EpochAt(p.To); next != kafka.NoEpoch && v.Epoch() > next {
+	if next := l.epochs.At(p.To); next != kafka.NoEpoch && v.Epoch() > next {
 		sameHistory = false
 	}
-	if !sameHistory && !l.hidesEpochOf(v) || v.BaseOffset() < from || v.EndOffset() > p.To || v.LastOffset()-p.Segment > math.MaxInt32 {
+	if !sameHistory && !l.corruptions.hidesEpochOf(v) || v.BaseOffset() < from || v.EndOffset() > p.To || v.LastOffset()-p.Segment > math.MaxInt32 {
 		return ErrOtherHistory
 	}
 	return nil
@@ -180,7 +181,7 @@ func (p *Patch) Append(v batch.View) error {
 	if _, err := f.WriteAt(v, r.spooled); err != nil {
 		return err
 	}
-	if n := len(p.revealed); (n == 0 || p.revealed[n-1].Epoch < v.Epoch()) && r.l.hidesEpochOf(v) {
+	if n := len(p.revealed); (n == 0 || p.revealed[n-1].Epoch < v.Epoch()) && r.l.corruptions.hidesEpochOf(v) {
 		p.revealed = append(p.revealed, kafka.EpochStart{Epoch: v.Epoch(), Start: v.BaseOffset()})
 	}
 	p.Next, p.Size, r.spooled = v.EndOffset(), p.Size+int64(len(v)), r.spooled+int64(len(v))
@@ -229,7 +230,7 @@ func (p *Patch) IsOwn(v batch.View) bool {
 		return false
 	}
 	l, header := p.repair.l, make(batch.View, batch.HeaderSize)
-	if _, corrupt := l.CorruptionAt(p.To); !corrupt && p.To < l.LogEnd() && l.EpochAt(p.To) == v.Epoch() && v.BaseOffset() == p.Next {
+	if _, corrupt := l.corruptions.At(p.To); !corrupt && p.To < l.LogEnd() && l.epochs.At(p.To) == v.Epoch() && v.BaseOffset() == p.Next {
 		return true
 	}
 	return p.Compare(v, p.Size) == SameBatch && readOrZero(p.repair.old.log, header, p.Position+p.Size) == nil &&
@@ -241,7 +242,7 @@ func (p *Patch) Remains() (Tail, error) {
 	l, file := p.repair.l, p.repair.old.log
 	t := Tail{
 		Partition: p.Partition, TopicID: l.TopicID(), Start: p.From, End: p.To, HighWatermark: l.HighWatermark(),
-		logDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
+		LogDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
 	}
 	info, err := l.dir.FS.Stat(file.Name())
 	if errors.Is(err, errNotExist) {
@@ -258,13 +259,13 @@ func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
 	l := p.repair.l
 	l.appending.Lock()
 	all := *l.segments.Load()
-	states, from, err := l.statesBefore(all[0].base, p.Segment)
+	states, from, err := l.producers.statesBefore(all[0].base, p.Segment)
 	l.appending.Unlock()
 	if err != nil {
 		return nil, err
 	}
 	for i := max(floor(all, from), 0); i < len(all)-1 && all[i].base < p.From; i++ {
-		_, err := l.examine(segmentState{segment: all[i], bytes: all[i].size.Load(), end: all[i+1].base}, examination{
+		_, err := l.corruptions.examine(segmentState{segment: all[i], bytes: all[i].size.Load(), end: all[i+1].base}, examination{
 			from: from, to: p.From, bytes: wholeSegment,
 			each: func(h batchscan.Header, v batch.View) error {
 				if h.Base >= p.From {

@@ -21,7 +21,7 @@ import (
 // and transaction marker that the patches may lack, or 0.
 func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowMs int64) error {
 	l := r.l
-	if disk := l.options.Disk; disk != nil && !fitsCopy(r.old.bytes+r.spooled, disk.Refresh()) {
+	if !fitsCopy(r.old.bytes+r.spooled, l.options.Disk) {
 		return fmt.Errorf("write a copy of %s: %w", r.old.log.Name(), ErrNoSpace)
 	}
 	if err := l.Flush(); err != nil { // Neither a roll marker nor the write-ahead log may refer to the old file.
@@ -41,7 +41,7 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 		err = r.swap(s, purgedEnd, nowMs)
 	}
 	if err == nil {
-		err = l.ResumeProducers()
+		err = l.producers.Resume()
 	}
 	if err != nil && !r.swapped {
 		err = errors.Join(err, s.remove())
@@ -112,7 +112,7 @@ func (r *SegmentRepair) verify(ctx context.Context, s *segment) error {
 	}
 	interval := r.l.Config().IndexIntervalBytes
 	e.each = func(h batchscan.Header, _ batch.View) error { return errors.Join(ctx.Err(), s.indexBatch(h, interval)) }
-	left, err := r.l.examine(segmentState{segment: s, bytes: s.size.Load(), end: r.old.end}, e)
+	left, err := r.l.corruptions.examine(segmentState{segment: s, bytes: s.size.Load(), end: r.old.end}, e)
 	if err != nil {
 		return err
 	}
@@ -147,14 +147,14 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	}
 	var err error
 	if !old.foreign.Load() { // Otherwise, the recorded size is the only evidence against the file, and must outlive it.
-		err = l.unrecord([]*segment{old})
+		err = l.derived.unrecord([]*segment{old})
 	}
 	for _, c := range s.corruptions() {
-		err = errors.Join(err, l.markCorrupt(c))
+		err = errors.Join(err, l.corruptions.mark(c))
 	}
 	err = errors.Join(err, r.inheritCompaction(nowMs))
 	if purgedEnd > 0 {
-		err = errors.Join(err, l.setPurge(l.deletionState().Purge.Complete(purgedEnd, l.purgeSalt(nowMs))))
+		err = errors.Join(err, l.deletions.setPurge(l.deletions.current().Purge.Complete(purgedEnd, l.deletions.purgeSalt(nowMs))))
 	}
 	if s.size.Load() == 0 {
 		err = errors.Join(err, l.list.remove([]*segment{old}, false))
@@ -198,7 +198,7 @@ func (r *SegmentRepair) replace(s *segment) error {
 		}
 	}
 	if err == nil && old.foreign.Load() {
-		err = l.unrecord([]*segment{old})
+		err = l.derived.unrecord([]*segment{old})
 	}
 	if err != nil {
 		return err
@@ -206,5 +206,5 @@ func (r *SegmentRepair) replace(s *segment) error {
 	for _, later := range next { // Their rebuilds may have failed on the corrupt batches.
 		later.aborted.MarkLost(nil)
 	}
-	return errors.Join(l.dropCorruptMarkers(), l.saveManifest(false))
+	return errors.Join(l.corruptions.dropMarkers(), l.derived.saveManifest(false))
 }

@@ -33,7 +33,7 @@ func TestPreviewCleanupOfHeldLog(t *testing.T) {
 			config.Held = true
 			l.SetConfig(config)
 			l.SetHighWatermark(c.hw)
-			if _, err := l.DeleteRecordsTo(c.start); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(c.start); err != nil {
 				t.Fatal(err)
 			}
 			of := func(records int64) Amount { return Amount{records, records * batch} }

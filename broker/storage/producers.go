@@ -1,59 +1,194 @@
 package storage
 
 import (
+	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/batch"
 )
 
-// InheritProducers takes over the verification guards of the log that l replaces. Verification requests may be in flight for batches that will be appended
-// with those guards. It also takes over the copied end and the effect of ConfirmTopic, so that retention continues.
-func (l *Log) InheritProducers(old *Log) {
-	if old.topicConfirmed.Load() {
-		l.ConfirmTopic()
-	}
-	if copied := kafka.Offset(old.copied.Load()); copied > 0 {
-		l.SetCopiedEnd(copied, old.EpochAt(copied-1))
-	}
+// Producers owns the producer state of a log, and the last stable offset that follows from it.
+//
+// The state is a fold over the batches of the log. An append validates its batches against the state, writes them, and only then commits them to the state.
+// After a restart or a truncation, the state is rebuilt from a snapshot (producers_replay.go). Corruption can prevent that (producers_suspend.go).
+type Producers struct {
+	log *Log
+
+	// mu guards state and replaying, and the changes of the high watermark. It is acquired after Log.appending, and is held across neither write(2) nor fsync.
+	mu    sync.Mutex
+	state *producer.State
+	// replaying is true while state covers only a part of the log, so that unstable must not be derived from it.
+	replaying bool
+
+	// unstable is the first unstable offset, or noUnstable.
+	unstable atomic.Int64
+	// suspended is the corrupt range that prevents a replay, or nil.
+	suspended atomic.Pointer[Corruption]
+	reset     knownReset // guarded by Log.appending
+}
+
+const noUnstable = int64(1<<63 - 1)
+
+// All returns the state of the partition's producers, for DescribeProducers.
+func (p *Producers) All() []producer.Entry {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Entries()
+}
+
+// Open returns the producers that have an open transaction, oldest first.
+func (p *Producers) Open() []producer.Entry {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Open()
+}
+
+// Expire removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
+func (p *Producers) Expire(nowMs int64) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Expire(nowMs)
+}
+
+// SetExpiration changes producer.id.expiration.ms.
+func (p *Producers) SetExpiration(ms int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.SetExpiration(ms)
+}
+
+// inherit takes over the verification guards and the last batches of a log that this one replaces. Verification requests may be in flight for batches that
+// will be appended with those guards.
+func (p *Producers) inherit(old *Log) {
 	// The copy lacks batches that were compacted or deleted. A batch that old has in another leader epoch has diverged, whatever its sequence number.
-	history := slices.DeleteFunc(old.Producers(), func(e producer.Entry) bool {
+	history := slices.DeleteFunc(old.producers.All(), func(e producer.Entry) bool {
 		last, _ := e.Last()
-		own, other := l.EpochAt(last.LastOffset), old.EpochAt(last.LastOffset)
+		own, other := p.log.epochs.At(last.LastOffset), old.epochs.At(last.LastOffset)
 		return own != other && own != kafka.NoEpoch && other != kafka.NoEpoch
 	})
-	old.producing.Lock()
-	defer old.producing.Unlock()
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.Inherit(old.producers)
-	l.producers.RestoreBatches(history)
+	old.producers.mu.Lock()
+	defer old.producers.mu.Unlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Inherit(old.producers.state)
+	p.state.RestoreBatches(history)
 }
 
-// Producers returns the state of the partition's producers, for DescribeProducers.
-func (l *Log) Producers() []producer.Entry {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Entries()
+// Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's
+// transaction is already open in this log. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
+// partition is part of the transaction. INVALID_PRODUCER_EPOCH means that the producer was fenced.
+func (p *Producers) Guard(b producer.GuardRequest, nowMs int64) (kafka.Guard, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.Check(); err != nil {
+		return 0, err
+	}
+	return p.state.Guard(b, nowMs)
 }
 
-// OpenTransactions returns the producers that have an open transaction, oldest first.
-func (l *Log) OpenTransactions() []producer.Entry {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Open()
+// needsSnapshot reports whether the state has producers, or is unknown.
+func (p *Producers) needsSnapshot() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.state.Len() > 0 || !p.known()
 }
 
-// ExpireProducers removes the producers that have been idle for producer.id.expiration.ms, and returns their number.
-func (l *Log) ExpireProducers(nowMs int64) int {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	return l.producers.Expire(nowMs)
+// validate validates the batches against the producer state and detects duplicates.
+func (p *Producers) validate(records []byte, o AppendOptions) (earlier producer.Batch, duplicate bool, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Begin(o.Origin)
+	p.state.SetGuard(o.Guard)
+	for rest := records; len(rest) > 0; {
+		v, after, err := batch.Next(rest)
+		if err != nil {
+			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
+		}
+		rest = after
+		if !producer.AffectedBy(v) {
+			continue
+		}
+		earlier, duplicate, err = p.state.Add(v, o.TransactionVersion)
+		if err != nil || duplicate {
+			return earlier, duplicate, err
+		}
+	}
+	return producer.Batch{}, false, nil
 }
 
-// SetProducerExpiration changes producer.id.expiration.ms.
-func (l *Log) SetProducerExpiration(ms int64) {
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.SetExpiration(ms)
+// commit applies an append to the producer state after the batches have been written.
+func (p *Producers) commit(s *segment, r appendSummary) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.state.EnterEpoch(r.epoch) // The last batches may have no producer ID.
+	if !r.hasProducerID {
+		if p.known() {
+			p.state.SetEnd(r.last + 1)
+		}
+		return nil
+	}
+	if err := s.abort(p.state.Commit(r.last + 1)); err != nil {
+		return err
+	}
+	p.publishUnstable()
+	return nil
+}
+
+// enterEpoch tells the state that the log has entered a leader epoch without an append.
+func (p *Producers) enterEpoch(epoch kafka.LeaderEpoch) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.EnterEpoch(epoch)
+}
+
+// advanceStart applies a higher log start offset.
+func (p *Producers) advanceStart(to kafka.Offset) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.LogStart(to)
+	p.publishUnstable()
+}
+
+// restartAt forgets all producers of a log that is now empty, and moves the high watermark to its offset.
+func (p *Producers) restartAt(at kafka.Offset) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Clear(at)
+	p.log.high.Store(int64(at))
+	p.publishUnstable()
+}
+
+// SetHighWatermark moves the high watermark forward or backward, clamps it to the log's offset range, and returns the new value.
+func (l *Log) SetHighWatermark(hw kafka.Offset) kafka.Offset {
+	l.producers.mu.Lock()
+	defer l.producers.mu.Unlock()
+	hw = min(max(hw, l.LocalStart()), l.LogEnd())
+	l.high.Store(int64(hw))
+	l.producers.state.HighWatermark(hw)
+	l.producers.publishUnstable()
+	return hw
+}
+
+// publishUnstable publishes the first unstable offset. p.mu must be held. The value is at least the log start offset, because retention does
+// not wait for open transactions, and consumers that were directed below the log start offset could never make progress.
+func (p *Producers) publishUnstable() {
+	if !p.replaying {
+		p.publishUnstableBefore(p.suspended.Load())
+	}
+}
+
+// publishUnstableBefore is like publishUnstable for a state that is suspended at a corrupt range, unless c is nil.
+func (p *Producers) publishUnstableBefore(c *Corruption) {
+	first, ok := p.state.FirstUnstable()
+	if !ok {
+		first = kafka.Offset(noUnstable)
+	}
+	if c != nil { // A transaction may start anywhere after the batches that were replayed.
+		first = min(first, p.state.End(), c.From)
+	}
+	p.unstable.Store(int64(max(first, p.log.LogStart())))
 }

@@ -9,7 +9,7 @@ import (
 
 // A producer reset is stored only in the cluster metadata, together with the leader epoch that it starts. A replica neither leads nor appends in an epoch
 // before its broker has that metadata, so the log asks for the reset whenever it enters another epoch. The functions in this file run while the log is
-// being opened, or with l.appending held.
+// being opened, or with Log.appending held.
 
 // knownReset is a log's copy of its producer reset.
 type knownReset struct {
@@ -19,26 +19,27 @@ type knownReset struct {
 }
 
 // learnReset brings the producer reset up to date before the log enters a leader epoch. A failure takes the log offline.
-func (l *Log) learnReset(epoch kafka.LeaderEpoch) error {
-	if l.options.ProducerReset == nil || epoch == l.reset.checkedIn {
+func (p *Producers) learnReset(epoch kafka.LeaderEpoch) error {
+	l := p.log
+	if epoch == p.reset.checkedIn {
 		return nil
 	}
-	l.reset.checkedIn = epoch
-	latest := l.options.ProducerReset()
-	if latest.LeaderEpoch <= l.reset.LeaderEpoch {
+	p.reset.checkedIn = epoch
+	latest := l.owner.ProducerReset()
+	if latest.LeaderEpoch <= p.reset.LeaderEpoch {
 		return nil
 	}
-	if l.reset.ProducerReset = latest; l.LatestEpoch() < latest.LeaderEpoch {
-		l.producing.Lock()
-		defer l.producing.Unlock()
-		l.producers.SetReset(latest.LeaderEpoch, false)
+	if p.reset.ProducerReset = latest; l.epochs.Latest() < latest.LeaderEpoch {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.state.SetReset(latest.LeaderEpoch, false)
 		return nil
 	}
-	if !l.producersKnown() { // ResumeProducers replays the log.
+	if !p.known() { // Producers.Resume replays the log.
 		return nil
 	}
 	// The log was opened with outdated metadata, so its recovery has passed the reset without applying it.
-	if err := l.loadProducers(l.LogEnd()); err != nil {
+	if err := p.load(l.LogEnd()); err != nil {
 		return l.fail(fmt.Errorf("apply the producer reset of %s: %w", l.Partition(), err))
 	}
 	return nil
@@ -46,18 +47,18 @@ func (l *Log) learnReset(epoch kafka.LeaderEpoch) error {
 
 // placeReset tells a state that was loaded from a snapshot on which side of the producer reset it is. The leader epochs alone cannot tell, because they do
 // not reach below the log start offset.
-func (l *Log) placeReset(states *producer.State) {
-	r, at := l.reset.ProducerReset, states.End()
+func (p *Producers) placeReset(states *producer.State) {
+	r, at := p.reset.ProducerReset, states.End()
 	if r.LeaderEpoch == 0 {
 		return
 	}
-	previous := l.EpochAt(at - 1)
+	previous := p.log.epochs.At(at - 1)
 	passed := previous >= r.LeaderEpoch || previous == kafka.NoEpoch && at > r.Offset
 	if states.SetReset(r.LeaderEpoch, passed); !passed {
 		return
 	}
 	// A broker that did not know the reset may have written the snapshot. Its mirrored batches must not make a new batch look like a duplicate.
-	if _, start := l.EpochEnd(r.LeaderEpoch - 1); start != kafka.NoOffset {
+	if _, start := p.log.epochs.End(r.LeaderEpoch - 1); start != kafka.NoOffset {
 		r.Offset = min(r.Offset, start)
 	}
 	states.ForgetBatchesBefore(r.Offset)

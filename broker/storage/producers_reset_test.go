@@ -17,6 +17,13 @@ const (
 	promotedEpoch kafka.LeaderEpoch = 2
 )
 
+type resetOwner struct {
+	storage.Standalone
+	reset *kafka.ProducerReset
+}
+
+func (o resetOwner) ProducerReset() kafka.ProducerReset { return *o.reset }
+
 // promotedLog is a follower's log, with the producer reset that its broker knows.
 type promotedLog struct {
 	*storage.Log
@@ -36,7 +43,7 @@ func (l *promotedLog) must(err error) {
 func (l *promotedLog) open(clean bool) {
 	o := storage.Options{
 		Partition: kafka.TopicPartition{Topic: "t"}, TopicID: kafka.TopicID{1}, Dir: "/t-0", Files: storage.NewFiles(l.fs, 100), Clean: clean,
-		Config: storage.NewLogConfig(config.Layers{}, nil), ProducerReset: func() kafka.ProducerReset { return l.reset },
+		Config: storage.NewLogConfig(config.Layers{}, nil), Owner: resetOwner{reset: &l.reset},
 	}
 	if clean {
 		o.RecoveryPoint = l.LogEnd()
@@ -76,7 +83,7 @@ func TestProducerReset(t *testing.T) {
 		"truncation to the reset":   func(l *promotedLog) { l.write(2, 3, 11); l.must(l.TruncateTo(3)); l.write(10) },
 		"deleted records": func(l *promotedLog) {
 			l.write(2, 3, 10)
-			_, err := l.DeleteRecordsTo(l.SetHighWatermark(l.LogEnd()))
+			_, err := l.Deletions().DeleteRecordsTo(l.SetHighWatermark(l.LogEnd()))
 			l.must(err)
 		},
 		"snapshot of a broker that lacked the reset": func(l *promotedLog) {
@@ -97,7 +104,7 @@ func TestProducerReset(t *testing.T) {
 			for restarts := range 3 {
 				l.AssignEpochStart(promotedEpoch+1, l.LogEnd())
 				var known []kafka.ProducerID
-				for _, e := range l.Producers() {
+				for _, e := range l.Producers().All() {
 					known = append(known, e.ID)
 				}
 				if !slices.Equal(known, []kafka.ProducerID{10}) {

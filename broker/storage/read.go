@@ -6,6 +6,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -48,7 +49,7 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 		case errors.Is(err, filecache.ErrGone):
 			continue // The segment was deleted or the log was closed, so retry.
 		case errors.Is(err, index.ErrCorruptTxn):
-			if err := l.repairAborted(from); err != nil {
+			if err := l.derived.repairAborted(from); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
 		case errcode.CodeOf(err) != errcode.UnknownServerError:
@@ -71,7 +72,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		}
 		end := l.LogEnd()
 		if start := l.LogStart(); from < start || from > end || i < 0 {
-			if from >= start && from <= end && l.MayBeTiered() {
+			if from >= start && from <= end && l.tiering.State() != tier.Local {
 				return Slice{}, l.errMoved(from)
 			}
 			return Slice{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)
@@ -105,7 +106,7 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	}
 	if sealed && !s.corrupt() { // All batches are valid in a file that was overwritten with another version.
 		if info, err := f.Stat(); err == nil && info.Size() != b.limit {
-			if err := l.exclusively(s, l.checkFileSize); err != nil {
+			if err := l.exclusively(s, l.corruptions.checkFileSize); err != nil {
 				s.log.Release()
 				return Slice{}, false, err
 			}
@@ -123,13 +124,13 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	if errors.Is(err, index.ErrCorrupt) || batchscan.IsCorrupt(err) && !errors.Is(err, batchscan.ErrLegacy) {
 		// The corrupt batch may precede or follow the requested one, and an index entry that does not match its batch may be right.
 		if _, known := s.corruptionAt(b.from); !known {
-			if damaged, _ := l.inspect(s, examination{from: b.from, bytes: min(b.maxBytes, wholeSegment)}); damaged {
+			if damaged, _ := l.corruptions.inspect(s, examination{from: b.from, bytes: min(b.maxBytes, wholeSegment)}); damaged {
 				slice, found, err = s.slice(f, b, sealed)
 			}
 		}
 	}
 	if errors.Is(err, index.ErrCorrupt) {
-		if err = l.reindex(s, err); err == nil {
+		if err = l.derived.reindex(s, err); err == nil {
 			slice, found, err = s.slice(f, b, sealed)
 		}
 	}
@@ -145,7 +146,7 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 func (l *Log) checkEnd(s *segment, at kafka.Offset) error {
 	size := s.size.Load()
 	if s.offsets.HasEntryAfter(size - 1) {
-		if _, err := l.inspect(s, examination{from: at}); err != nil {
+		if _, err := l.corruptions.inspect(s, examination{from: at}); err != nil {
 			return err
 		}
 	}
@@ -153,4 +154,10 @@ func (l *Log) checkEnd(s *segment, at kafka.Offset) error {
 		return c.Err
 	}
 	return nil
+}
+
+// errMoved returns the error for a read of an offset that is only in remote storage.
+func (l *Log) errMoved(at kafka.Offset) error {
+	return errcode.New(errcode.OffsetMovedToTieredStorage, "offset %d of %s is in remote storage; the local log starts at offset %d",
+		at, l.options.Partition, l.LocalStart())
 }

@@ -20,7 +20,7 @@ func (l *loader) recover(all []*segment, closed bool) (kafka.Offset, error) {
 		s.synced.Store(s.size.Load())
 	}
 	r := recoveryScan{l: l, closed: closed, end: all[first].base, after: all[first].base, epoch: kafka.NoEpoch}
-	if err := l.loadProducers(r.end); err != nil {
+	if err := l.producers.load(r.end); err != nil {
 		return 0, err
 	}
 	for i := first; i < len(all); i++ {
@@ -49,10 +49,10 @@ func (l *loader) recover(all []*segment, closed bool) (kafka.Offset, error) {
 	}
 	l.segments.Store(&all)
 	l.dir.newFiles = true
-	if err := l.dropSnapshotsDurably(r.end + 1); err != nil || l.producersKnown() {
+	if err := l.snapshots.dropDurablyFrom(r.end + 1); err != nil || l.producers.known() {
 		return r.end, err
 	}
-	return r.end, l.loadProducers(r.end) // A snapshot may follow the corruption.
+	return r.end, l.producers.load(r.end) // A snapshot may follow the corruption.
 }
 
 // endAt truncates the first of the given segments without an fsync, and durably removes the others.
@@ -82,19 +82,19 @@ func (l *loader) loadClean(all []*segment) (kafka.Offset, error) {
 		}
 		s.damage.Store(nil)
 		// A clean shutdown flushes everything, and takes the last snapshot at the log end offset.
-		o.Clean, o.NoLostWrites, o.RecoveryPoint = false, true, slices.Max(append([]kafka.Offset{o.RecoveryPoint, s.base}, l.snapshots...))
-		if end, err = l.recover(all, true); err != nil || l.producersKnown() {
+		o.Clean, o.NoLostWrites, o.RecoveryPoint = false, true, slices.Max(append([]kafka.Offset{o.RecoveryPoint, s.base}, l.snapshots.offsets...))
+		if end, err = l.recover(all, true); err != nil || l.producers.known() {
 			return end, err
 		}
 	}
 	// Close writes a snapshot unless the log has never had a batch with a producer ID. An intact log with remote records always has a snapshot.
-	if len(l.snapshots) == 0 && l.closedWithoutProducers(end) && !l.hasRemoteRecords(all[0].base) {
-		l.suspended.Store(nil)
-		l.producers.Clear(end)
+	if len(l.snapshots.offsets) == 0 && l.closedWithoutProducers(end) && !l.tiering.hasRemoteRecords(all[0].base) {
+		l.producers.suspended.Store(nil)
+		l.producers.state.Clear(end)
 		return end, nil
 	}
 	l.end.Store(int64(end)) // It limits a corrupt range that the replay finds.
-	return end, l.rewindProducers(end)
+	return end, l.producers.rewind(end)
 }
 
 // findEnd scans a segment from its last index entry, and returns the end offset according to the unverified headers.

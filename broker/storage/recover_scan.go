@@ -90,8 +90,8 @@ func (r *recoveryScan) step() error {
 	if r.isMarkedGap(h.Base) {
 		r.keepGap(h.Base)
 	}
-	if l.producersKnown() {
-		ended, err := foldBatch(r.w.Scanner(), h, l.producers)
+	if l.producers.known() {
+		ended, err := foldBatch(r.w.Scanner(), h, l.producers.state)
 		if batchscan.IsCorrupt(err) && !r.written() {
 			return r.cut(err)
 		} else if err != nil {
@@ -126,7 +126,7 @@ func (r *recoveryScan) checkHeader(h batchscan.Header) error {
 
 // hasWrongEpoch reports whether a batch that starts a leader epoch is out of order, and the checkpoint does not confirm it.
 func (r *recoveryScan) hasWrongEpoch(h batchscan.Header) bool {
-	known := r.l.EpochAt(h.Base)
+	known := r.l.epochs.At(h.Base)
 	if known == h.Epoch || slices.Contains(r.l.unverifiedEpochs, kafka.EpochStart{Epoch: h.Epoch, Start: h.Base}) {
 		return false
 	}
@@ -160,7 +160,7 @@ func (s *segment) headerAt(position int64) (batchscan.Header, bool) {
 // written reports whether the bytes at the cursor are known to have been intact, so that no crash explains their corruption.
 func (r *recoveryScan) written() bool {
 	o := &r.l.options
-	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptMarkers.Any(r.end, r.end+1)
+	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptions.markers.Any(r.end, r.end+1)
 }
 
 // classify decides whether the invalid bytes at the cursor are a torn write, which ends the log, or corruption, which a repair replaces. A torn write must
@@ -205,7 +205,7 @@ func (r *recoveryScan) checkEnd() error {
 
 // isMarkedGap reports whether records are known to be missing between the cursor and an offset.
 func (r *recoveryScan) isMarkedGap(to kafka.Offset) bool {
-	return r.l.corruptMarkers.Any(r.end, to)
+	return r.l.corruptions.markers.Any(r.end, to)
 }
 
 func (r *recoveryScan) cut(cause error) error {
@@ -225,12 +225,12 @@ func (r *recoveryScan) keep(to batchscan.Cursor, cause error) {
 		Partition: l.Partition(), File: r.w.Path, Segment: s.base, Position: r.w.Position, Bytes: to.Position - r.w.Position,
 		From: r.end, To: to.Offset, Err: cause,
 	}
-	if l.addCorruptions(s, []Corruption{c}); c.From < c.To {
-		l.suspendProducers(c)
+	if l.corruptions.add(s, []Corruption{c}); c.From < c.To {
+		l.producers.suspend(c)
 	}
 	for _, e := range l.unverifiedEpochs {
 		if c.contains(e.Start) {
-			l.assign(e.Epoch, e.Start)
+			l.epochs.assign(e.Epoch, e.Start)
 		}
 	}
 	s.unread, s.unindexed = cause, cause
@@ -241,7 +241,7 @@ func (r *recoveryScan) keep(to batchscan.Cursor, cause error) {
 // that range, so it is retained.
 func (r *recoveryScan) storeAborted(truncated bool) error {
 	s := r.s
-	if !r.l.producersKnown() {
+	if !r.l.producers.known() {
 		if s.recorded == nil || truncated {
 			s.aborted.Distrust()
 		}
@@ -267,7 +267,7 @@ const maxPartialBatch = 16 << 20
 // discard those bytes.
 func (l *loader) endsInsideBatch(s *segment, err error) bool {
 	var where *batchscan.Error
-	if l.options.Lost == nil || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
+	if !l.options.DetectLoss || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
 		return false
 	}
 	n := s.size.Load() - where.Position

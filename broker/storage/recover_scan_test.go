@@ -53,7 +53,7 @@ func followUpTo(t *testing.T, l *Log, end kafka.Offset) {
 
 func transactionalLog(t *testing.T, end kafka.Offset) *Log {
 	o := testOptions(t, pebblevfs.NewMem(), "/orders-3")
-	o.Lost, o.Config.IndexIntervalBytes = func(Loss) {}, 1
+	o.DetectLoss, o.Config.IndexIntervalBytes = true, 1
 	l := mustOpen(t, o)
 	followUpTo(t, l, end)
 	return l
@@ -79,22 +79,22 @@ func wantStateOf(t *testing.T, l, intact *Log) {
 	t.Helper()
 	same := func(what string, got, want any, err error) {
 		t.Helper()
-		if err == nil && !reflect.DeepEqual(got, want) || err != nil && l.Corruption() == nil {
+		if err == nil && !reflect.DeepEqual(got, want) || err != nil && l.corruptions.First() == nil {
 			t.Errorf("%s: got %v, %v; want %v", what, got, err, want)
 		}
 	}
-	same("producers", l.Producers(), intact.Producers(), l.CheckProducers())
-	same("last stable offset", l.LastStable(), intact.LastStable(), l.CheckProducers())
+	same("producers", l.producers.All(), intact.producers.All(), l.producers.Check())
+	same("last stable offset", l.LastStable(), intact.LastStable(), l.producers.Check())
 	same("limit of the last stable offset", max(l.LastStable(), intact.LastStable()), intact.LastStable(), nil)
 	for from := range intact.LastStable() {
 		want, _ := intact.AbortedTransactions(from, from+1)
 		got, err := l.AbortedTransactions(from, from+1)
 		same(fmt.Sprint("aborted transactions at offset ", from), got, want, err)
 	}
-	for epoch := range intact.LatestEpoch() + 1 {
-		_, want := intact.EpochEnd(epoch)
-		_, got := l.EpochEnd(epoch)
-		same(fmt.Sprint("end of epoch ", epoch), got, want, l.CheckEpochEnd(got, got))
+	for epoch := range intact.epochs.Latest() + 1 {
+		_, want := intact.epochs.End(epoch)
+		_, got := l.epochs.End(epoch)
+		same(fmt.Sprint("end of epoch ", epoch), got, want, l.corruptions.CheckEpochEnd(got, got))
 	}
 }
 
@@ -102,8 +102,8 @@ func wantStateOf(t *testing.T, l, intact *Log) {
 func wantRepair(t *testing.T, l, intact *Log, batches int) {
 	t.Helper()
 	wantStateOf(t, l, intact)
-	for c := l.Corruption(); c != nil; c = l.Corruption() {
-		r, err := l.BeginRepair(t.Context(), c.Segment, testNow)
+	for c := l.corruptions.First(); c != nil; c = l.corruptions.First() {
+		r, err := l.corruptions.BeginRepair(t.Context(), c.Segment, testNow)
 		succeed(t, err)
 		for _, p := range r.Patches {
 			for ; !p.Complete(); batches-- {
@@ -161,7 +161,7 @@ func TestLogThatWasDamagedWhileStoppedOpensAndIsRepaired(t *testing.T) {
 					if l = mustOpen(t, o); l.LogEnd() != 30 || l.Loss() != nil && at < 29 {
 						t.Fatalf("got log end offset %d and loss %v", l.LogEnd(), l.Loss())
 					}
-					succeed(t, l.Inspect(at, 1))
+					succeed(t, l.corruptions.Inspect(at, 1))
 					for i, again := range []string{"kill", "clean", "power loss"}[:at%4] {
 						followUpTo(t, l, 35+kafka.Offset(i))
 						l = mustOpen(t, stopAs(t, l, again))
@@ -202,8 +202,8 @@ func TestRecoveryTruncatesWhatACrashExplains(t *testing.T) {
 			l.SetHighWatermark(c.committed)
 			damage, o := damageBatch(t, l, c.at, c.change), stopAs(t, l, c.how)
 			damage()
-			if l = mustOpen(t, o); l.LogEnd() != c.at || l.Corruption() != nil || (l.Loss() != nil) != c.loss {
-				t.Errorf("got log end offset %d, corruption %v and loss %v", l.LogEnd(), l.Corruption(), l.Loss())
+			if l = mustOpen(t, o); l.LogEnd() != c.at || l.corruptions.First() != nil || (l.Loss() != nil) != c.loss {
+				t.Errorf("got log end offset %d, corruption %v and loss %v", l.LogEnd(), l.corruptions.First(), l.Loss())
 			}
 		})
 	}
@@ -218,8 +218,8 @@ func TestLostSectorThatChangesOneByteIsATornWrite(t *testing.T) {
 	l.SetHighWatermark(1)
 	damage, o := damageBatch(t, l, 0, func(data []byte, _ int64) []byte { clear(data[512:]); return data }), stopAs(t, l, "power loss")
 	damage()
-	if l = mustOpen(t, o); l.LogEnd() != 0 || l.Corruption() != nil {
-		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.Corruption())
+	if l = mustOpen(t, o); l.LogEnd() != 0 || l.corruptions.First() != nil {
+		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.corruptions.First())
 	}
 }
 
@@ -232,8 +232,8 @@ func TestFinalZeroInItsOwnSectorIsNotATornWrite(t *testing.T) {
 	l.SetHighWatermark(2)
 	damage, o := damageBatch(t, l, 0, flipAt(100)), stopAs(t, l, "power loss")
 	damage()
-	if l = mustOpen(t, o); l.LogEnd() != 2 || l.Corruption() == nil {
-		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.Corruption())
+	if l = mustOpen(t, o); l.LogEnd() != 2 || l.corruptions.First() == nil {
+		t.Errorf("got log end offset %d and corruption %v", l.LogEnd(), l.corruptions.First())
 	}
 }
 
@@ -248,7 +248,7 @@ func TestIntactHeaderShowsTheEpochEnd(t *testing.T) {
 	l := transactionalLog(t, 30)
 	damage, o := damageBatch(t, l, 27, flipAt(70)), stopAs(t, l, "kill")
 	damage()
-	succeed(t, mustOpen(t, o).CheckEpochEnd(28, 28))
+	succeed(t, mustOpen(t, o).corruptions.CheckEpochEnd(28, 28))
 }
 
 func TestOnlyAnEpochEndWithoutACheckpointIsUnknown(t *testing.T) {
@@ -256,7 +256,7 @@ func TestOnlyAnEpochEndWithoutACheckpointIsUnknown(t *testing.T) {
 		l := transactionalLog(t, 30)
 		damage, o := damageBatch(t, l, 27, flipAt(16)), stopAs(t, l, how)
 		damage()
-		if err := mustOpen(t, o).CheckEpochEnd(28, 28); (err != nil) != unknown {
+		if err := mustOpen(t, o).corruptions.CheckEpochEnd(28, 28); (err != nil) != unknown {
 			t.Errorf("%s: got %v", how, err)
 		}
 	}
@@ -312,7 +312,8 @@ func TestFlippedBitIsRecognizedAtEveryPositionInASector(t *testing.T) {
 func TestRecoveryPointStaysUntilItsCheckpointIsLowered(t *testing.T) {
 	l := transactionalLog(t, 8)
 	succeed(t, l.Flush())
-	l.options.LowerRecoveryPoint = func(*Log, kafka.Offset) error { return syscall.ENOSPC }
+	owner := ownerOf(&l.options)
+	l.owner, owner.lower = owner, func(kafka.Offset) error { return syscall.ENOSPC }
 	if err := l.TruncateTo(6); err == nil || l.RecoveryPoint() != 8 {
 		t.Errorf("got recovery point %d, %v; want 8 and an error", l.RecoveryPoint(), err)
 	}
@@ -336,7 +337,7 @@ func TestTailStartsAtItsCorruptBatch(t *testing.T) {
 	l := transactionalLog(t, 8)
 	want, err := l.Tail(7)
 	damageBatch(t, l, 7, flipAt(70))()
-	succeed(t, err, l.Inspect(7, 1))
+	succeed(t, err, l.corruptions.Inspect(7, 1))
 	if got, err := l.Tail(7); err != nil || got.Start != 7 || !slices.Equal(got.ranges, want.ranges) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}

@@ -15,17 +15,18 @@ import (
 
 // reindex rebuilds the indexes of a segment because one of them is inconsistent with it. Concurrent reads continue, and scan further while entries
 // are missing.
-func (l *Log) reindex(s *segment, cause error) error {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	l.dir.logIndexRebuild(s.log.Name(), cause)
-	return l.rebuildIndexes(s, s.size.Load())
+func (d *derivedFiles) reindex(s *segment, cause error) error {
+	d.log.appending.Lock()
+	defer d.log.appending.Unlock()
+	d.log.dir.logIndexRebuild(s.log.Name(), cause)
+	return d.rebuildIndexes(s, s.size.Load())
 }
 
 // rebuildIndexes rebuilds the offset index and the time index from the intact batches in the first size bytes of a segment.
-func (l *Log) rebuildIndexes(s *segment, size int64) error {
+func (d *derivedFiles) rebuildIndexes(s *segment, size int64) error {
+	l := d.log
 	state := l.stateOf(s)
-	state.bytes, l.derived.saved = size, nil
+	state.bytes, d.saved = size, nil
 	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(size)}
 	if err := s.reset(); err != nil {
 		return err
@@ -36,11 +37,11 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 		indexed = h.End()
 		return s.indexBatch(h, interval)
 	}
-	found, err := l.examine(state, e)
+	found, err := l.corruptions.examine(state, e)
 	if err != nil {
 		return fmt.Errorf("rebuild the indexes of %s: %w", s.log.Name(), err)
 	}
-	l.addCorruptions(s, found)
+	l.corruptions.add(s, found)
 	if s.unread = s.corruptionFrom(0); s.unread == nil && indexed < size {
 		s.unread = fmt.Errorf("%w: %w", batchscan.ErrLegacy, batch.ErrMagic)
 	}
@@ -49,21 +50,21 @@ func (l *Log) rebuildIndexes(s *segment, size int64) error {
 }
 
 // seal finalizes the indexes of a segment, and rebuilds them if they are corrupt.
-func (l *Log) seal(s *segment) error {
+func (d *derivedFiles) seal(s *segment) error {
 	err := s.seal()
 	if errors.Is(err, index.ErrCorrupt) {
-		l.dir.logIndexRebuild(s.log.Name(), err)
-		err = l.rebuildIndexes(s, s.size.Load())
+		d.log.dir.logIndexRebuild(s.log.Name(), err)
+		err = d.rebuildIndexes(s, s.size.Load())
 	}
 	return err
 }
 
 // repairActive makes the indexes of the active segment usable before an append writes anything. intact is false if that is impossible, and the append
 // must then go to a new segment that the corruption does not affect. hasProducerID is true if the append may complete transactions.
-func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
+func (d *derivedFiles) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
 	if err := s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
-		l.dir.logIndexRebuild(s.log.Name(), err)
-		if err := l.rebuildIndexes(s, s.size.Load()); err != nil {
+		d.log.dir.logIndexRebuild(s.log.Name(), err)
+		if err := d.rebuildIndexes(s, s.size.Load()); err != nil {
 			return false, err
 		}
 	} else if err != nil {
@@ -77,10 +78,10 @@ func (l *Log) repairActive(s *segment, hasProducerID bool) (intact bool, err err
 	}
 	_, err = s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {
-		err = l.rebuildAborted(s)
+		err = d.rebuildAborted(s)
 	}
 	if err != nil && FaultOf(err) == CorruptionFault {
-		l.recordCorruption(s, err, s.base)
+		d.log.corruptions.record(s, err, s.base)
 		return false, nil
 	}
 	return err == nil, err

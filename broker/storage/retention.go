@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -22,23 +23,23 @@ import (
 // A tiered log also applies the local limits to the segments that are in remote storage, and retains its log start offset. If its topic is no longer
 // tiered, ordinary retention resumes with the check after the one that expires the remote records.
 func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
-	l.flushCopied()
+	l.tiering.flushCopied()
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if l.check() != nil {
 		return nil, nil // The failure has already been reported.
 	}
-	if err := l.leaveTiering(); err != nil {
+	if err := l.tiering.leave(); err != nil {
 		return nil, l.fail(err)
 	}
-	if l.MayBeTiered() {
-		return l.applyLocalRetention(nowMs)
+	if l.tiering.State() != tier.Local {
+		return l.tiering.applyLocalRetention(nowMs)
 	}
 	return l.deleteLocalSegments(l.countProven(*l.segments.Load()))
 }
 
 // countProven returns the number of segments that lie entirely below the proven log start offset.
-func (l *Log) countProven(all []*segment) int { return max(floor(all, l.ProvenStart()), 0) }
+func (l *Log) countProven(all []*segment) int { return max(floor(all, l.deletions.ProvenStart()), 0) }
 
 // selection identifies the conditions under which records were selected for deletion.
 type selection struct {
@@ -78,7 +79,7 @@ func (l *Log) SelectExpired(nowMs int64) (x Expiry, ok bool, err error) {
 		return Expiry{}, false, nil
 	}
 	x.selection = l.newSelection(nowMs)
-	x.remotePrefix = (x.policy.Ms >= 0 || x.policy.Bytes >= 0) && l.HasUnreadablePrefix()
+	x.remotePrefix = (x.policy.Ms >= 0 || x.policy.Bytes >= 0) && l.tiering.State() == tier.Stranded
 	x.claim = l.deletions.claim
 	if _, x.end, err = l.findExpired(x.policy, l.LogEnd(), nowMs); err != nil {
 		return Expiry{}, false, l.searchFailed(err)
@@ -94,7 +95,7 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 	if upTo < l.LogEnd() {
 		limit = min(limit, floor(all, upTo))
 	}
-	if l.MayBeTiered() || limit <= proven {
+	if l.tiering.State() != tier.Local || limit <= proven {
 		return 0, 0, nil
 	}
 	if n, err = policy.CountExpired(segmentAges{l, all[proven:]}, limit-proven, nowMs); n == 0 || err != nil {
@@ -169,7 +170,7 @@ func (l *Log) expireSegments(x Expiry, permit deletion.Permit) ([]string, error)
 		return nil, nil
 	}
 	if x.remotePrefix && permit.Confirmed {
-		return nil, l.expireUnreadablePrefix(permit.NowMs)
+		return nil, l.tiering.expireStranded(permit.NowMs)
 	}
 	n, end, err := l.findExpired(x.policy, x.end, permit.NowMs)
 	if err != nil {
@@ -183,25 +184,17 @@ func (l *Log) expireSegments(x Expiry, permit deletion.Permit) ([]string, error)
 			return nil, l.fail(fmt.Errorf("roll log %s: %w", l.options.Partition, err))
 		}
 	}
-	if err := l.expireBelow(end, x.policy, permit); err != nil {
+	if err := l.deletions.expireBelow(end, x.policy, permit); err != nil {
 		return nil, err
 	}
 	return l.deleteLocalSegments(n)
-}
-
-// expireBelow advances the log start offset over records that a policy has expired. l.appending must be held.
-func (l *Log) expireBelow(end kafka.Offset, policy deletion.Policy, permit deletion.Permit) error {
-	if err := l.changeDeletions(l.deletionState().Expire(deletion.Proof{Offset: end, Epoch: l.LatestEpoch()}, policy, permit)); err != nil {
-		return l.fail(err)
-	}
-	return nil
 }
 
 // decideClaim advances the log start offset to a claim if all records below it have expired, and otherwise records that the log retains them. The claim is
 // usually inside the first segment, because the segments of replicas end at different offsets.
 func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 	young := noRecord
-	if x.policy.Ms >= 0 && !l.MayBeTiered() {
+	if x.policy.Ms >= 0 && l.tiering.State() == tier.Local {
 		var err error
 		if young, err = l.OffsetForTimestamp(permit.NowMs - x.policy.Ms); err != nil {
 			return err
@@ -217,7 +210,7 @@ func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 	case err != nil:
 		return l.searchFailed(err)
 	case expired:
-		return l.expireBelow(x.claim, x.policy, permit)
+		return l.deletions.expireBelow(x.claim, x.policy, permit)
 	}
 	l.deletions.retains.Store(int64(x.claim))
 	return nil
@@ -226,7 +219,7 @@ func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 // expiredBelow reports whether all records below an offset have expired. young is the first record that the time limit retains, or NoOffset. l.appending
 // must be held.
 func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.Offset, nowMs int64) (bool, error) {
-	if l.MayBeTiered() { // Only the leader's remote retention knows the remote records.
+	if l.tiering.State() != tier.Local { // Only the leader's remote retention knows the remote records.
 		return false, nil
 	}
 	if later, err := l.sizeFrom(at); err != nil || policy.ExceededBy(later) {
@@ -326,5 +319,5 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	for _, s := range all[:n] {
 		l.dir.manifest.Delete(logfile.Name(s.base, logfile.Log))
 	}
-	return paths, errors.Join(l.dropOldSnapshots(kept[0].base), l.dir.manifest.Compact())
+	return paths, errors.Join(l.snapshots.dropBefore(kept[0].base), l.dir.manifest.Compact())
 }

@@ -78,7 +78,7 @@ func TestRetentionAgainstOracle(t *testing.T) {
 			want = append(want, modelSegment{base: l.LogEnd(), end: l.LogEnd(), written: now})
 		}
 		hw := l.SetHighWatermark(kafka.Offset(rapid.Int64Range(0, int64(l.LogEnd())).Draw(rt, "high watermark")))
-		start, err := l.DeleteRecordsTo(kafka.Offset(rapid.Int64Range(0, int64(hw)).Draw(rt, "start")))
+		start, err := l.deletions.DeleteRecordsTo(kafka.Offset(rapid.Int64Range(0, int64(hw)).Draw(rt, "start")))
 		if err != nil {
 			rt.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestRetention(t *testing.T) {
 			}
 			l.SetConfig(config)
 			l.SetHighWatermark(c.hw)
-			if _, err := l.DeleteRecordsTo(c.from); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(c.from); err != nil {
 				t.Fatal(err)
 			}
 			before := l.SegmentCount()
@@ -101,7 +101,7 @@ func TestRetentionBySizeExcludesDeletedSegments(t *testing.T) {
 	for name, change := range map[string]func(testing.TB, *Log, *LogConfig){
 		"by time": func(_ testing.TB, _ *Log, c *LogConfig) { c.RetentionMs = 1500 },
 		"by log start offset": func(t testing.TB, l *Log, _ *LogConfig) {
-			if _, err := l.DeleteRecordsTo(1); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(1); err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -3,25 +3,18 @@ package storage
 import (
 	"fmt"
 
-	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
 // Roll starts a new segment at the log end offset, unless the active segment is empty.
 func (l *Log) Roll(nowMs int64) error {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil {
+	return l.modify(func() error {
+		if l.active().size.Load() == 0 {
+			return nil
+		}
+		_, err := l.roll(l.LogEnd(), nowMs)
 		return err
-	}
-	if l.active().size.Load() == 0 {
-		return nil
-	}
-	if _, err := l.roll(l.LogEnd(), nowMs); err != nil {
-		return l.fail(err)
-	}
-	return nil
+	})
 }
 
 // roll seals the active segment and starts a new one at base, which must be at or after the log end offset. It also writes a producer snapshot at
@@ -37,13 +30,13 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		}
 		old.prepare = nil
 	}
-	if err := l.seal(old); err != nil {
+	if err := l.derived.seal(old); err != nil {
 		return nil, err
 	}
 	if err := l.markRoll(old); err != nil {
 		return nil, err
 	}
-	if err := l.writeSnapshot(base); err != nil {
+	if err := l.producers.writeSnapshot(base); err != nil {
 		return nil, err
 	}
 	s, err := createSegment(l.dir, base, "", nowMs)
@@ -55,7 +48,7 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir.Path, err)
 	}
 	l.dir.newFiles, l.rolled = false, true
-	if l.options.Lost != nil {
+	if l.options.DetectLoss {
 		if err := l.list.addRolled(old, s); err != nil {
 			return nil, err
 		}
@@ -65,28 +58,4 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 	l.segments.Store(&grown)
 	l.RequestFlush()
 	return s, nil
-}
-
-// writeSnapshot writes a producer snapshot at an offset that is at or after the log end offset. l.appending must be held. The next Flush fsyncs the
-// file, and Open discards a torn snapshot.
-func (l *Log) writeSnapshot(at kafka.Offset) error {
-	if n := len(l.snapshots); n > 0 && l.snapshots[n-1] >= at || !l.producersKnown() {
-		return nil
-	}
-	l.producing.Lock()
-	l.producers.SetEnd(at)
-	snapshot, history := l.producers.Snapshot(), l.producers.History()
-	l.producing.Unlock()
-	if history != nil {
-		l.dir.manifest.SetHistory(at, history)
-		if err := logfile.Write(l.dir.FS, l.dir.At(sidecar.ProducerHistory.At(at)), history); err != nil {
-			return err
-		}
-	}
-	if err := logfile.Write(l.dir.FS, l.dir.At(logfile.Name(at, logfile.Snapshot)), snapshot); err != nil {
-		return err
-	}
-	l.dir.manifest.SetSnapshot(at, snapshot)
-	l.snapshots, l.dir.newFiles = append(l.snapshots, at), true
-	return nil
 }

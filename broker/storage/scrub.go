@@ -14,7 +14,8 @@ import (
 // Scrub reads about maxBytes of one segment from the device, within the offsets [from, to), and records any corruption. An unreadable sector counts as
 // corruption. Scrub calls each for every intact batch, which is valid only during the call. It returns the offset at which to continue and the number of
 // bytes read, or ErrRewriteAborted if the segment has changed concurrently.
-func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)) (next kafka.Offset, read int64, err error) {
+func (cs *Corruptions) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)) (next kafka.Offset, read int64, err error) {
+	l := cs.log
 	if err := l.check(); err != nil {
 		return from, 0, err
 	}
@@ -23,7 +24,7 @@ func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)
 	s := l.stateOf(all[max(floor(all, from), 0)])
 	l.appending.Unlock()
 	var reached batchscan.Cursor
-	found, read, err := l.examineDevice(s, examination{
+	found, read, err := cs.examineDevice(s, examination{
 		from: from, to: to, bytes: maxBytes, reached: &reached,
 		each: func(_ batchscan.Header, v batch.View) error {
 			each(v)
@@ -35,12 +36,12 @@ func (l *Log) Scrub(from, to kafka.Offset, maxBytes int64, each func(batch.View)
 	if !l.current(s) || errors.Is(err, filecache.ErrGone) {
 		return from, read, ErrRewriteAborted
 	}
-	l.addCorruptions(s.segment, found)
+	cs.add(s.segment, found)
 	return max(from, reached.Offset), read, l.searchFailed(err)
 }
 
 // examineDevice is like examine, but bypasses the page cache.
-func (l *Log) examineDevice(s segmentState, e examination) (found []Corruption, read int64, _ error) {
+func (cs *Corruptions) examineDevice(s segmentState, e examination) (found []Corruption, read int64, _ error) {
 	if s.bytes > 0 {
 		if f, err := s.log.Acquire(); err == nil { // Otherwise, examine handles the error.
 			defer s.log.Release()
@@ -48,16 +49,16 @@ func (l *Log) examineDevice(s segmentState, e examination) (found []Corruption, 
 			defer device.Release()
 			e.file = vfs.ZeroUnreadable(device)
 			e.start = s.batchStartingAt(e.file, e.from)
-			if found, err = l.examine(s, e); device.Unlinked() { // The records would disappear when the file is closed.
+			if found, err = cs.examine(s, e); device.Unlinked() { // The records would disappear when the file is closed.
 				found = []Corruption{{
-					Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: s.bytes, From: s.base, To: s.end,
+					Partition: cs.log.Partition(), File: s.log.Name(), Segment: s.base, Bytes: s.bytes, From: s.base, To: s.end,
 					Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "lost its file, which was deleted or replaced"),
 				}}
 			}
 			return found, device.BytesRead, err
 		}
 	}
-	found, err := l.examine(s, e)
+	found, err := cs.examine(s, e)
 	return found, 0, err
 }
 

@@ -17,7 +17,7 @@ import (
 func scrubInSteps(t *testing.T, l *Log) (batches int, total int64) {
 	t.Helper()
 	for at := kafka.Offset(0); at < l.LogEnd(); {
-		next, read, err := l.Scrub(at, math.MaxInt64, 1<<20, func(batch.View) { batches++ })
+		next, read, err := l.corruptions.Scrub(at, math.MaxInt64, 1<<20, func(batch.View) { batches++ })
 		if err != nil || next <= at {
 			t.Fatalf("at offset %d: next %d, %v", at, next, err)
 		}
@@ -68,7 +68,7 @@ func TestScrubRecordsAnUnreadableSectorAsCorruption(t *testing.T) {
 	appendN(t, l, 10, 1, 20_000, 0)
 	fs.at.Store(70_000)
 	batches, _ := scrubInSteps(t, l)
-	if c := l.Corruptions(); batches != 9 || len(c) != 1 || c[0].From != 3 || c[0].To != 4 || l.Err() != nil {
+	if c := l.corruptions.All(); batches != 9 || len(c) != 1 || c[0].From != 3 || c[0].To != 4 || l.Err() != nil {
 		t.Errorf("%d intact batches, corruption %+v, failure %v", batches, c, l.Err())
 	}
 }

@@ -1,34 +1,36 @@
 package storage
 
 import (
+	"errors"
+
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
 
-// checkSize records corruption if a sealed segment does not have its recorded size. l.flushing and l.appending must be held.
-func (l *Log) checkSize(s *segment, size int64) error {
+// checkSize records corruption if a sealed segment does not have its recorded size. Log.flushing and Log.appending must be held.
+func (cs *Corruptions) checkSize(s *segment, size int64) error {
 	if s.recorded == nil || s.recorded.CheckSize(size) == nil || s.foreign.Load() {
 		return nil
 	}
-	state := l.stateOf(s)
+	state := cs.log.stateOf(s)
 	open, err := s.openSize()
 	if err != nil {
 		return err
 	}
 	var found []Corruption
 	if open != s.recorded.Size {
-		if found, err = l.explainSize(state, size); err != nil {
+		if found, err = cs.explainSize(state, size); err != nil {
 			return err
 		}
 	}
 	if len(found) == 0 || s.foreign.Load() { // Unless the file is foreign, the repair copies the batches from the open file.
 		found = []Corruption{{
-			Partition: l.Partition(), File: s.log.Name(), Segment: s.base, Bytes: state.bytes, From: s.base, To: state.end,
+			Partition: cs.log.Partition(), File: s.log.Name(), Segment: s.base, Bytes: state.bytes, From: s.base, To: state.end,
 			Err: batchscan.Errorf(s.log.Name(), 0, batch.ErrCorrupt, "an unknown origin: %v", s.recorded.CheckSize(size)),
 		}}
 	}
-	if l.addCorruptions(s, found); s.foreign.Load() { // The manifest may be the outdated file, so lookups and retention cannot rely on its largest timestamp.
+	if cs.add(s, found); s.foreign.Load() { // The manifest may be the outdated file, so lookups and retention cannot rely on its largest timestamp.
 		s.unread, s.unindexed = found[0].Err, found[0].Err
 	}
 	return nil
@@ -36,20 +38,21 @@ func (l *Log) checkSize(s *segment, size int64) error {
 
 // explainSize returns the ranges that a segment with a wrong size may lack. It marks the segment as foreign if the file is from before a truncation, as its
 // leader epochs show, or may be from before a compaction, so that its records could outlive their tombstones.
-func (l *Log) explainSize(s segmentState, size int64) ([]Corruption, error) {
+func (cs *Corruptions) explainSize(s segmentState, size int64) ([]Corruption, error) {
+	l := cs.log
 	purge, start := l.deletions.state.Load().Purge, max(l.LogStart(), l.options.LogStart)
 	compacted, diverged := purge.ID != 0 || purge.End > 0 || l.options.Cleaned > 0, false
 	next, missing := s.base, []kafka.Offset{s.end - 1}
-	found, err := l.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing, each: func(h batchscan.Header, _ batch.View) error {
+	found, err := cs.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing, each: func(h batchscan.Header, _ batch.View) error {
 		if !compacted && h.Base > max(next, start) && len(missing) < maxCorruptRanges {
 			missing = append(missing, next)
 		}
-		known := l.EpochAt(h.Base)
+		known := l.epochs.At(h.Base)
 		next, diverged = h.Last+1, diverged || known != kafka.NoEpoch && h.Epoch != kafka.NoEpoch && h.Epoch < known
 		return nil
 	}})
 	if err == nil && len(missing) > 1 {
-		found, err = l.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing})
+		found, err = cs.examine(s, examination{from: s.base, bytes: wholeSegment, missing: missing})
 	}
 	if err != nil {
 		return nil, err
@@ -81,4 +84,15 @@ func (s *segment) matchesIndex(position int64) bool {
 	defer s.log.Release()
 	_, err = s.endBefore(f, position)
 	return err == nil
+}
+
+func (cs *Corruptions) checkFileSize(s *segment) error {
+	info, err := cs.log.dir.FS.Stat(s.log.Name())
+	if errors.Is(err, errNotExist) {
+		return cs.checkSize(s, 0)
+	}
+	if err != nil {
+		return err
+	}
+	return cs.checkSize(s, info.Size())
 }

@@ -214,7 +214,7 @@ func (s *segment) firstTimestamp() (int64, error) {
 func (l *Log) firstWritten(s *segment) (int64, error) {
 	t, err := s.firstTimestamp()
 	if batchscan.IsCorrupt(err) {
-		l.recordCorruption(s, err, s.base)
+		l.corruptions.record(s, err, s.base)
 		s.first = -1
 		return s.first, nil
 	}

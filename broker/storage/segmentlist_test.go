@@ -20,7 +20,7 @@ import (
 // listedLog returns a flushed log with segments at offsets 0, 2, 4 and 6.
 func listedLog(t *testing.T, fsys vfs.FS) *Log {
 	o := testOptions(t, fsys, "/orders-3")
-	o.Lost = func(Loss) {}
+	o.DetectLoss = true
 	l := mustOpen(t, o)
 	appendSegments(t, l, []kafka.Offset{0, 1}, []kafka.Offset{2, 3})
 	appendSegments(t, l, nil, []kafka.Offset{4, 5})
@@ -48,8 +48,8 @@ func TestLostBatchesAreDetectedAfterPowerLoss(t *testing.T) {
 			crashed := mem.CrashClone(pebblevfs.CrashCloneCfg{})
 			must(t, damage(crashed))
 			o := testOptions(t, crashed, l.dir.Path)
-			o.Lost, o.RecoveryPoint = l.options.Lost, 7
-			if got := mustOpen(t, o).Corruptions(); len(got) != 1 || got[0].From != from || got[0].To != 4 {
+			o.DetectLoss, o.RecoveryPoint = l.options.DetectLoss, 7
+			if got := mustOpen(t, o).corruptions.All(); len(got) != 1 || got[0].From != from || got[0].To != 4 {
 				t.Errorf("after a %s: got %+v, want offsets %d to 3", name, got, from)
 			}
 		}
@@ -145,7 +145,7 @@ func TestAppendedSegmentListAppliesUnlessDowngraded(t *testing.T) {
 	for _, downgraded := range []bool{false, true} {
 		mem := pebblevfs.NewMem()
 		o := testOptions(t, mem, "/orders-3")
-		o.Lost = func(Loss) {}
+		o.DetectLoss = true
 		l := mustOpen(t, o)
 		appendSegments(t, l, []kafka.Offset{0}, []kafka.Offset{1})
 		appendSegments(t, l, nil, []kafka.Offset{2})
@@ -193,8 +193,8 @@ func TestFetchedGapRaisesForeignEnd(t *testing.T) {
 	l := listedLog(t, pebblevfs.NewMem())
 	must(t, l.Roll(testNow))
 	for _, c := range []struct{ base, want kafka.Offset }{{7, 0}, {9, 9}} {
-		if must(t, l.RecordLateEpochStart(batchAt(c.base), 10)); l.ForeignEnd() != c.want {
-			t.Errorf("got %d for a batch at offset %d, want %d", l.ForeignEnd(), c.base, c.want)
+		if must(t, l.deletions.RecordLateEpochStart(batchAt(c.base), 10)); l.deletions.ForeignEnd() != c.want {
+			t.Errorf("got %d for a batch at offset %d, want %d", l.deletions.ForeignEnd(), c.base, c.want)
 		}
 	}
 }

@@ -11,29 +11,6 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// dropOldSnapshots removes the snapshots before the log's first segment.
-func (l *Log) dropOldSnapshots(first kafka.Offset) error {
-	n := 0
-	for n < len(l.snapshots) && l.snapshots[n] < first {
-		n++
-	}
-	err := l.removeSnapshots(l.snapshots[:n])
-	l.snapshots = l.snapshots[n:]
-	return err
-}
-
-// dropSnapshotsBetween removes the snapshots after one offset and before another. They belong to segments that compaction has merged.
-func (l *Log) dropSnapshotsBetween(after, before kafka.Offset) error {
-	from, _ := slices.BinarySearch(l.snapshots, after+1)
-	to, _ := slices.BinarySearch(l.snapshots, before)
-	if from >= to {
-		return nil
-	}
-	err := l.removeSnapshots(l.snapshots[from:to])
-	l.snapshots = slices.Concat(l.snapshots[:from], l.snapshots[to:])
-	return err
-}
-
 // rename adds a suffix to the names of the segment's files.
 func (s *segment) rename(suffix string) error {
 	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -37,12 +38,12 @@ func (x Excess) worthwhile() bool { return x.Bytes >= max(minFreed, x.Rest) }
 // cannot be determined now. To delete the prefix, obtain a permit, and call PrepareShorten and then Shorten. A tiered log has no excess,
 // because only the leader's remote retention may advance its log start offset.
 func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
-	if l.MayBeTiered() {
+	if l.tiering.State() != tier.Local {
 		return Excess{}, false
 	}
 	x, err := l.measureExcess(nowMs)
 	if errors.Is(err, index.ErrCorrupt) {
-		err = l.reindex(x.segment, err) // The next check uses the rebuilt index.
+		err = l.derived.reindex(x.segment, err) // The next check uses the rebuilt index.
 		x = Excess{}
 	}
 	if err == nil && x.worthwhile() {
@@ -54,7 +55,7 @@ func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
 // measureExcess applies the rules of retention to the batches of the first segment. The size rule may keep up to index.interval.bytes plus one batch more
 // than retention.bytes.
 func (l *Log) measureExcess(nowMs int64) (Excess, error) {
-	selected, start, firstUnexpired := l.newSelection(nowMs), l.ProvenStart(), noRecord
+	selected, start, firstUnexpired := l.newSelection(nowMs), l.deletions.ProvenStart(), noRecord
 	policy := selected.policy
 	if policy.Ms >= 0 && start == l.LogStart() { // The search skips the records that an unproven log start offset hides.
 		// If corruption hides the age of the records, only the other rules apply.
@@ -141,10 +142,10 @@ func (l *Log) PrepareShorten(x Excess, permit deletion.Permit) (Excess, error) {
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if !l.stands(x.selection) || l.MayBeTiered() {
+	if !l.stands(x.selection) || l.tiering.State() != tier.Local {
 		return x, ErrRewriteAborted
 	}
-	return x, l.expireBelow(x.start, x.policy, permit)
+	return x, l.deletions.expireBelow(x.start, x.policy, permit)
 }
 
 // Shorten copies the remainder of a segment to a new segment and swaps it in. It returns the replaced files, which the caller deletes later. Between

@@ -18,7 +18,7 @@ import (
 // shorten deletes the records before an offset, as package logdirs does on a disk that is low on space.
 func (x *crashSim) shorten(to kafka.Offset) {
 	x.t.Helper()
-	if _, err := x.l.DeleteRecordsTo(to); err != nil {
+	if _, err := x.l.deletions.DeleteRecordsTo(to); err != nil {
 		x.t.Fatal(err)
 	}
 	found, err := x.l.measureExcess(testNow)
@@ -61,8 +61,8 @@ func TestCrashWhileASegmentIsShortened(t *testing.T) {
 	if x.images < 100 {
 		t.Errorf("only %d images", x.images)
 	}
-	if len(x.l.Producers()) != 3 {
-		t.Errorf("producers: %+v", x.l.Producers())
+	if len(x.l.producers.All()) != 3 {
+		t.Errorf("producers: %+v", x.l.producers.All())
 	}
 }
 
@@ -106,7 +106,7 @@ func TestTruncationAbortsSegmentRewrite(t *testing.T) {
 			}
 			want := write(20, 'a')
 			l.SetHighWatermark(20)
-			if _, err := l.DeleteRecordsTo(15); err != nil {
+			if _, err := l.deletions.DeleteRecordsTo(15); err != nil {
 				t.Fatal(err)
 			}
 			if err := l.Roll(testNow); err != nil {

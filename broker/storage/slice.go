@@ -117,7 +117,7 @@ func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
 
 // eachRun passes the batches to use, several at a time, up to the first corrupt one.
 func (s Slice) eachRun(use func([]byte) error) error {
-	file := batchscan.Segment{File: s.f, Path: s.segment.log.Name(), Size: s.limit, End: s.end, Epochs: s.log}
+	file := batchscan.Segment{File: s.f, Path: s.segment.log.Name(), Size: s.limit, End: s.end, Epochs: &s.log.epochs}
 	w := batchscan.Walk(file, batchscan.Cursor{Position: s.position, Offset: s.Base})
 	defer w.Release()
 	for stop := s.position + s.length; w.Position < stop; {
@@ -127,7 +127,7 @@ func (s Slice) eachRun(use func([]byte) error) error {
 			if err := use(run); err != nil {
 				return err
 			}
-		case !batchscan.IsCorrupt(err) || w.Epochs == nil || s.log.confirmCorruption(err):
+		case !batchscan.IsCorrupt(err) || w.Epochs == nil || s.log.corruptions.confirm(err):
 			return s.log.searchFailed(err)
 		default:
 			w.Epochs = nil // The batches before the Slice may explain an unexpected leader epoch.

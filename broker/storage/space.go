@@ -1,6 +1,10 @@
 package storage
 
-import "kvorum/internal/diskspace"
+import (
+	"errors"
+
+	"kvorum/internal/diskspace"
+)
 
 // As a disk fills up, writers are rejected in stages, least essential first:
 //
@@ -45,4 +49,21 @@ func hasSpace(w Writer, s diskspace.Status) bool {
 // HasSpaceFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
 func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
 	return l.options.Disk == nil || hasSpace(w, l.options.Disk.RecordWrite(int64(bytes)))
+}
+
+// smallCopyBytes is the largest copy that is written on a disk that is low on space but not full. It is a few fetch responses, which a follower may still
+// write to such a disk.
+const smallCopyBytes = 4 << 20
+
+// ErrNoSpace is returned if a log directory does not have the disk space for a copy.
+var ErrNoSpace = errors.New("not enough disk space")
+
+// fitsCopy reports whether a copy may be written to a disk, which may be nil. A large copy must not make the broker reject produce requests for its other
+// partitions.
+func fitsCopy(bytes int64, disk *diskspace.Disk) bool {
+	if disk == nil {
+		return true
+	}
+	s := disk.Refresh()
+	return hasSpace(Followers, s) && (bytes <= smallCopyBytes || s.Free-bytes >= s.NeedFree)
 }

@@ -14,15 +14,16 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Tail is the end of a log that is about to be discarded. SetAsideStore.Add copies it.
+// Tail is the end of a log that is about to be discarded. Package setaside copies it.
 // The log must not be appended to or truncated in between.
 type Tail struct {
 	Partition kafka.TopicPartition
 	TopicID   kafka.TopicID
 	// Start is the first offset and End the offset after the last record. HighWatermark is the replica's high watermark.
 	Start, End, HighWatermark kafka.Offset
+	// LogDir is the log directory, to which the copy belongs.
+	LogDir string
 
-	logDir string
 	disk   *diskspace.Disk // nil if the disk is not monitored
 	ranges []byteRange
 }
@@ -42,6 +43,9 @@ func (t Tail) Bytes() (n int64) {
 	return n
 }
 
+// Fits reports whether the log directory has enough disk space for a copy.
+func (t Tail) Fits() bool { return fitsCopy(t.Bytes(), t.disk) }
+
 // zeros is an endless reader of zero bytes.
 type zeros struct{}
 
@@ -50,8 +54,9 @@ func (zeros) Read(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// copyTo writes zeros for the bytes that a shortened file has lost. An export then reports the damage, and still finds the later batches.
-func (t Tail) copyTo(w io.Writer) error {
+// CopyTo copies the bytes. It writes zeros for the bytes that a shortened file has lost. An export then reports the damage, and still finds the
+// later batches.
+func (t Tail) CopyTo(w io.Writer) error {
 	for _, r := range t.ranges {
 		f, err := r.file.Acquire()
 		if err != nil {
@@ -73,7 +78,7 @@ func (l *Log) Tail(from kafka.Offset) (Tail, error) {
 	defer l.appending.Unlock()
 	t := Tail{
 		Partition: l.options.Partition, TopicID: l.options.TopicID, Start: max(from, l.LocalStart()), End: l.LogEnd(),
-		HighWatermark: l.HighWatermark(), logDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
+		HighWatermark: l.HighWatermark(), LogDir: l.dir.FS.PathDir(l.dir.Path), disk: l.options.Disk,
 	}
 	if err := l.check(); err != nil || t.Start >= t.End {
 		return t, err
@@ -124,7 +129,7 @@ func (s *segment) find(at kafka.Offset) (h batchscan.Header, found bool, err err
 func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark kafka.Offset, replacement *Log) (Tail, error) {
 	t := Tail{
 		Partition: replacement.Partition(), TopicID: replacement.TopicID(), Start: replacement.LogEnd(),
-		HighWatermark: highWatermark, logDir: logDir, disk: disk,
+		HighWatermark: highWatermark, LogDir: logDir, disk: disk,
 	}
 	fs := replacement.dir.FS
 	dir := fs.PathJoin(logDir, dirName)
@@ -174,7 +179,7 @@ func (t *Tail) prependUnshared(segment *filecache.File, other *Log) (shared bool
 			return false, err
 		}
 		last = h
-		if h.Last < other.LogStart() || h.Last < other.LogEnd() && other.EpochAt(h.Last) == h.Epoch {
+		if h.Last < other.LogStart() || h.Last < other.LogEnd() && other.epochs.At(h.Last) == h.Epoch {
 			shared, r.position, first = true, h.End(), batchscan.Header{}
 		} else if first.Size == 0 {
 			first = h

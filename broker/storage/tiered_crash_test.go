@@ -25,12 +25,12 @@ func (x *tiered) atEveryCrashPoint(operation func(), check func(recovered *tiere
 		for _, percent := range []int{0, 50, 100} {
 			rng := rand.New(rand.NewPCG(uint64(len(images)), 1))
 			image := &tiered{mem: x.mem.CrashClone(pebblevfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rng}), o: x.o}
-			image.o.Files, image.o.Clean, image.o.LowerRecoveryPoint = NewFiles(image.mem, 8), false, nil
+			image.o.Files, image.o.Clean, ownerOf(&image.o).lower = NewFiles(image.mem, 8), false, nil
 			images, points = append(images, image), append(points, fmt.Sprintf("%s, %d%%", point, percent))
 		}
 	}
 	x.stop(true)
-	x.o.LowerRecoveryPoint = func(_ *Log, to kafka.Offset) error { x.o.RecoveryPoint = to; return nil }
+	ownerOf(&x.o).lower = func(to kafka.Offset) error { x.o.RecoveryPoint = to; return nil }
 	x.o.Files = NewFiles(errorfs.Wrap(x.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if recording && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 			crash(fmt.Sprintf("before %v of %s", op.Kind, x.mem.PathBase(op.Path)))
@@ -72,8 +72,8 @@ func TestCrashWhileLogStartAdvances(t *testing.T) {
 		advance func(*tiered)
 		to      kafka.Offset
 	}{
-		"DeleteRecords": {func(x *tiered) { _, err := x.DeleteRecordsTo(15); x.must(err) }, 15},
-		"disabling":     {func(x *tiered) { x.SetConfig(disabledConfig()); x.must(x.AdvanceStartDurably(20)) }, 20},
+		"DeleteRecords": {func(x *tiered) { _, err := x.deletions.DeleteRecordsTo(15); x.must(err) }, 15},
+		"disabling":     {func(x *tiered) { x.SetConfig(disabledConfig()); x.must(x.deletions.AdvanceDurably(20)) }, 20},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newTail(t)
@@ -90,7 +90,7 @@ func TestCrashWhileLogStartAdvances(t *testing.T) {
 
 func TestReplacedEpochsSurvivePowerLoss(t *testing.T) {
 	x := newTail(t)
-	old := x.Outline().Epochs
+	old := x.tiering.Outline().Epochs
 	want := slices.Clone(old)
 	want[1].Start = 15
 	if replaced, err := x.ReplaceEpochs(want, want); replaced || err != nil {
@@ -99,14 +99,14 @@ func TestReplacedEpochsSurvivePowerLoss(t *testing.T) {
 	_, err := x.ReplaceEpochs(old, want)
 	x.must(err)
 	x.losePower()
-	if x.open(); !slices.Equal(x.Outline().Epochs, want) {
-		t.Errorf("got the epochs %v, want %v", x.Outline().Epochs, want)
+	if x.open(); !slices.Equal(x.tiering.Outline().Epochs, want) {
+		t.Errorf("got the epochs %v, want %v", x.tiering.Outline().Epochs, want)
 	}
 }
 
 func TestCrashWhileATieredLogRestarts(t *testing.T) {
 	x := newTail(t)
-	x.must(x.AdvanceStartDurably(5))
+	x.must(x.deletions.AdvanceDurably(5))
 	x.atEveryCrashPoint(func() { x.must(x.TruncateFullyAndStartAt(100)) }, func(r *tiered, completed bool) {
 		if r.LogEnd() == 100 && r.LogStart() != 100 || completed && r.LogEnd() != 100 {
 			r.t.Fatalf("the log has the offsets from %d to %d", r.LogStart(), r.LogEnd())
@@ -125,12 +125,12 @@ func TestCrashDuringRestartFromRemote(t *testing.T) {
 				x.must(x.TruncateTo(12))
 				x.expireTo(10)
 			}
-			x.atEveryCrashPoint(func() { x.must(x.RestartFromRemote(start)) }, func(r *tiered, completed bool) {
+			x.atEveryCrashPoint(func() { x.must(x.tiering.Restart(start)) }, func(r *tiered, completed bool) {
 				if r.LogStart() > 15 || r.LogEnd() != 30 && (completed || r.LogEnd() > 15) || !hasRecords && r.Loss() != nil {
 					r.t.Fatalf("got offsets %d, %d and %d, and loss %+v", r.LogStart(), r.LocalStart(), r.LogEnd(), r.Loss())
 				}
 				if r.LogEnd() != 30 {
-					r.must(r.RestartFromRemote(start))
+					r.must(r.tiering.Restart(start))
 				}
 				r.wantStarts(15, 30)
 				r.wantHistory()
@@ -146,14 +146,14 @@ func TestCrashDuringRestartFromRemote(t *testing.T) {
 func TestSnapshotOfLostRecordsStaysDeleted(t *testing.T) {
 	x := newTail(t)
 	x.produce(99, true, 4)
-	x.must(x.Roll(testNow), x.syncSnapshot(41))
+	x.must(x.Roll(testNow), x.snapshots.sync(41))
 	x.remove(logfile.Name(41, logfile.Log))
 	x.must(vfs.SyncDir(x.mem, crashDir))
 	for range 2 {
 		x.losePower()
 		x.open()
-		if x.LogEnd() != 40 || len(x.Producers()) != 2 {
-			t.Fatalf("got log end offset %d and producers %+v", x.LogEnd(), x.Producers())
+		if x.LogEnd() != 40 || len(x.producers.All()) != 2 {
+			t.Fatalf("got log end offset %d and producers %+v", x.LogEnd(), x.producers.All())
 		}
 		if _, err := x.mem.CrashClone(pebblevfs.CrashCloneCfg{}).Stat(x.dir.At(logfile.Name(41, logfile.Snapshot))); err == nil {
 			t.Fatal("the snapshot survives the next power loss")

@@ -52,7 +52,7 @@ const (
 func emptyTiered(t *testing.T) *tiered {
 	x := &tiered{t: t, mem: pebblevfs.NewCrashableMem()}
 	x.o = testOptions(t, x.mem, crashDir)
-	x.o.Config, x.o.Lost = tieredConfig(), func(Loss) {}
+	x.o.Config, x.o.DetectLoss = tieredConfig(), true
 	x.must(vfs.SyncDir(x.mem, "/"), vfs.SyncDir(x.mem, "/data"))
 	x.open()
 	return x
@@ -111,8 +111,8 @@ func (x *tiered) retainAt(nowMs int64) {
 	x.t.Helper()
 	paths, err := applyRetention(x.Log, nowMs)
 	x.must(err)
-	end := x.SelectedEnd()
-	released, err := x.DeleteVerified(kafka.EpochOffset{Epoch: x.EpochAt(end - 1), Offset: end}, nowMs, false)
+	end := x.tiering.SelectedEnd()
+	released, err := x.tiering.DeleteVerified(kafka.EpochOffset{Epoch: x.epochs.At(end - 1), Offset: end}, nowMs, false)
 	x.must(err)
 	for _, path := range append(paths, released...) {
 		x.must(x.dir.FS.Remove(path))
@@ -122,7 +122,7 @@ func (x *tiered) retainAt(nowMs int64) {
 // expireTo reports the records below end as copied and runs a retention check.
 func (x *tiered) expireTo(end kafka.Offset) {
 	x.t.Helper()
-	x.SetCopiedEnd(end, x.EpochAt(end-1))
+	x.tiering.SetCopiedEnd(end, x.epochs.At(end-1))
 	x.retain()
 }
 
@@ -183,7 +183,7 @@ func (x *tiered) wantRead(at kafka.Offset, want errcode.Code) {
 func (x *tiered) wantHistory() {
 	x.t.Helper()
 	for at := x.LogStart(); at < x.LogEnd(); at++ {
-		if got, want := x.EpochAt(at), kafka.LeaderEpoch(at/10+1); got != want {
+		if got, want := x.epochs.At(at), kafka.LeaderEpoch(at/10+1); got != want {
 			x.t.Fatalf("got epoch %d at offset %d, want %d", got, at, want)
 		}
 	}
@@ -199,7 +199,7 @@ func (x *tiered) wantHistory() {
 func (x *tiered) wantIntact() {
 	x.t.Helper()
 	end, _ := x.IntactEnd()
-	if _, gap := x.Gap(); gap || x.Loss() != nil || end != (kafka.EpochOffset{Epoch: x.EpochAt(x.LogEnd() - 1), Offset: x.LogEnd()}) {
+	if _, gap := x.Gap(); gap || x.Loss() != nil || end != (kafka.EpochOffset{Epoch: x.epochs.At(x.LogEnd() - 1), Offset: x.LogEnd()}) {
 		x.t.Fatalf("log is not intact: gap %t, loss %+v, intact end %+v", gap, x.Loss(), end)
 	}
 }

@@ -75,7 +75,7 @@ func (m *tieredModel) step() {
 		m.expireTo(m.copied)
 	case 7:
 		m.start = m.between(m.start, m.start+(m.LogEnd()-m.start)/3)
-		m.must(m.AdvanceStartDurably(m.start))
+		m.must(m.deletions.AdvanceDurably(m.start))
 	case 8:
 		m.must(m.TruncateTo(m.between(max(m.start, m.copied), m.LogEnd())))
 		m.epoch++
@@ -98,7 +98,7 @@ func (m *tieredModel) step() {
 // bootstrap restarts the log from the copy of its last segment.
 func (m *tieredModel) bootstrap() {
 	if base := m.ActiveBase(); base < m.LogEnd() {
-		m.must(m.Roll(testNow), m.RestartFromRemote(m.remoteStart(base, m.start)))
+		m.must(m.Roll(testNow), m.tiering.Restart(m.remoteStart(base, m.start)))
 		m.copied = m.LogEnd()
 	}
 }
@@ -109,12 +109,12 @@ func (m *tieredModel) check(step int) {
 			m.Loss(), m.start, m.copied)
 	}
 	for at := m.start; at < m.LogEnd(); at++ {
-		if got, want := m.EpochAt(at), m.records[at].epoch; got != want {
+		if got, want := m.epochs.At(at), m.records[at].epoch; got != want {
 			m.t.Fatalf("step %d: got epoch %d at offset %d, want %d", step, got, at, want)
 		}
 	}
 	got := map[kafka.ProducerID]kafka.Offset{}
-	for _, e := range m.Producers() {
+	for _, e := range m.producers.All() {
 		got[e.ID] = e.TransactionFirst
 	}
 	for id, first := range m.openTransactions() {

@@ -106,10 +106,10 @@ func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 	}
 	if errors.Is(err, index.ErrCorrupt) {
 		l.dir.logIndexRebuild(s.log.Name(), err)
-		err = l.rebuildIndexes(s, s.size.Load())
+		err = l.derived.rebuildIndexes(s, s.size.Load())
 	}
 	if batchscan.IsCorrupt(err) {
-		l.recordCorruption(s, err, s.base)
+		l.corruptions.record(s, err, s.base)
 		s.unread, err = err, nil
 	}
 	s.timeVerified = err == nil
@@ -168,7 +168,7 @@ func (s *segment) confirm(f vfs.File, t index.TimeEntry, limit int64, exact bool
 func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (TimestampOffset, error) {
 	found, err := l.searchTimestamp(s, target, start, false)
 	if errors.Is(err, index.ErrCorrupt) {
-		if err = l.reindex(s, err); err == nil {
+		if err = l.derived.reindex(s, err); err == nil {
 			found, err = l.searchTimestamp(s, target, start, false)
 		}
 	}
@@ -176,7 +176,7 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 		l.appending.Lock()
 		defer l.appending.Unlock()
 		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, index.ErrCorrupt) {
-			if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
+			if err = l.derived.rebuildIndexes(s, s.size.Load()); err == nil {
 				found, err = l.searchTimestamp(s, target, start, true)
 			}
 		}

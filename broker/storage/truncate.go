@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -33,7 +33,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		return err
 	}
 	if to >= l.LogEnd() {
-		l.truncateEpochs(to)
+		l.epochs.truncateEnd(to)
 		return nil
 	}
 	if err := l.checkTruncatable(to); err != nil {
@@ -56,7 +56,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 		err = l.beginTruncation(l.LogEnd())
 	}
 	if err != nil {
-		l.start.Store(int64(oldStart)) // A lower offset may not have been stored, so the log must not be reopened with it.
+		l.deletions.setStart(oldStart) // A lower offset may not have been stored, so the log must not be reopened with it.
 		return l.fail(fmt.Errorf("truncate log %s to offset %d: %w", l.options.Partition, to, err))
 	}
 	l.noteTruncation(l.LogEnd())
@@ -69,8 +69,8 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 func (l *Log) checkTruncatable(to kafka.Offset) error {
 	all := *l.segments.Load()
 	s := all[max(floor(all, to), 0)]
-	found, err := l.examine(l.stateOf(s), examination{from: to})
-	l.addCorruptions(s, found)
+	found, err := l.corruptions.examine(l.stateOf(s), examination{from: to})
+	l.corruptions.add(s, found)
 	for _, c := range s.corruptions() {
 		if entry, failure := s.offsets.Lookup(to - 1); c.From < to && (failure != nil || entry.Last < c.To || entry.Position < c.after().Position) {
 			return l.searchFailed(c.Err)
@@ -99,12 +99,12 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 		err = replace()
 	}
 	if err == nil {
-		if err = l.saveDeletions(l.deletionState()); vfs.Exhausted(err) {
+		if err = l.deletions.save(l.deletions.current()); vfs.Exhausted(err) {
 			err = nil // The segment's name has the log start offset.
 		}
 	}
 	if err == nil { // The earlier state would make a tiered log claim the offsets below its new segment.
-		err = l.syncDeletions()
+		err = l.deletions.sync()
 	}
 	if err != nil {
 		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
@@ -116,7 +116,7 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 // beginTruncation makes sure that neither the deletion state, a replay of the write-ahead log nor recovery relies on the records from an offset on.
 func (l *Log) beginTruncation(to kafka.Offset) error {
 	// The stored log start offset must hide the deleted records until they are gone (see storeLoweredStart).
-	if err := l.lowerDeletions(max(to, l.LogStart())); err != nil {
+	if err := l.deletions.withdraw(max(to, l.LogStart())); err != nil {
 		return err
 	}
 	if err := l.dir.releaseWAL(); err != nil || to >= l.RecoveryPoint() {
@@ -124,25 +124,16 @@ func (l *Log) beginTruncation(to kafka.Offset) error {
 	}
 	// Lower the in-memory value first, so that a concurrent checkpoint cannot restore the higher recovery point.
 	stored := l.recoveryPoint.Swap(int64(to))
-	if l.options.LowerRecoveryPoint == nil {
-		return nil
-	}
-	err := l.options.LowerRecoveryPoint(l, to)
+	err := l.owner.LowerRecoveryPoint(to)
 	if err != nil && to < l.LogEnd() { // The log is reopened with this value, and the next attempt must write the checkpoint again.
 		l.recoveryPoint.Store(stored)
 	}
 	return err
 }
 
-func (l *Log) truncateEpochs(end kafka.Offset) {
-	l.epochLock.Lock()
-	defer l.epochLock.Unlock()
-	l.newEpochs = l.epochs.TruncateEnd(end) || l.newEpochs
-}
-
 // truncate truncates the log to an offset that is within its segments.
 func (l *Log) truncate(to kafka.Offset) error {
-	if err := l.unrecordFrom(to); err != nil {
+	if err := l.derived.unrecordFrom(to); err != nil {
 		return err
 	}
 	all := *l.segments.Load()
@@ -162,29 +153,22 @@ func (l *Log) truncate(to kafka.Offset) error {
 		return err
 	}
 	l.end.Store(int64(end))
-	l.copied.Store(min(l.copied.Load(), int64(end)))
+	l.tiering.copied.Store(min(l.tiering.copied.Load(), int64(end)))
 	oldStart := l.LogStart()
-	if end < oldStart {
-		// Until the truncation is durable, the stored state must override the start file and the checkpoint. An inherited log has none yet.
-		if err := l.storeDeletions(l.deletionState()); err != nil {
-			return err
-		}
-		if err := l.saveStartIfTiered(end); err != nil {
-			return err
-		}
-		l.start.Store(int64(end))
-	}
-	l.truncateEpochs(end)
-	if err := errors.Join(l.dropRollMarkers(end), l.dropCorruptMarkers()); err != nil {
+	if err := l.deletions.lowerStart(end); err != nil {
 		return err
 	}
-	if err := l.rewindProducers(end); err != nil {
+	l.epochs.truncateEnd(end)
+	if err := errors.Join(l.dropRollMarkers(end), l.corruptions.dropMarkers()); err != nil {
+		return err
+	}
+	if err := l.producers.rewind(end); err != nil {
 		return err
 	}
 	if err := l.persistTruncation(marker); err != nil {
 		return err
 	}
-	return l.storeLoweredStart(oldStart, end)
+	return l.deletions.storeLoweredStart(oldStart, end)
 }
 
 // truncationPoint finds the first batch that ends at or after offset to. It returns the position of that batch, or the segment size if there is none,
@@ -209,8 +193,8 @@ func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, 
 // offset after the last remaining batch, which is also what the next Open would find.
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 	if _, err := s.aborted.All(); err != nil {
-		list, err := l.planReplay(s.base, to).run()
-		if err := l.storeAborted(s, list, err); batchscan.IsCorrupt(err) || errors.Is(err, errNoRemoteSnapshot) {
+		list, err := l.producers.planReplay(s.base, to).run()
+		if err := l.derived.storeAborted(s, list, err); batchscan.IsCorrupt(err) || errors.Is(err, errNoRemoteSnapshot) {
 			s.aborted.Distrust()
 		} else if err != nil {
 			return 0, err
@@ -225,7 +209,7 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 		err = errors.Join(s.offsets.Verify(), s.times.Verify())
 	}
 	if errors.Is(err, index.ErrCorrupt) {
-		if err = l.rebuildIndexes(s, s.size.Load()); err == nil {
+		if err = l.derived.rebuildIndexes(s, s.size.Load()); err == nil {
 			size, end, err = s.truncationPoint(f, to)
 		}
 	}
@@ -249,44 +233,23 @@ func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.dropAll(); err != nil {
 		return err
 	}
-	if err := l.clearEpochs(); err != nil {
+	if err := l.epochs.clear(l.tiering.State() != tier.Local); err != nil {
 		return err
 	}
-	if err := l.saveStartIfTiered(at); err != nil {
+	if err := l.deletions.saveStartIfTiered(at); err != nil {
 		return err
 	}
-	if err := l.storeLoweredStart(l.LogStart(), at); err != nil {
+	if err := l.deletions.storeLoweredStart(l.LogStart(), at); err != nil {
 		return err
 	}
 	if err := l.createOnlySegment(at, at); err != nil {
 		return err
 	}
-	if err := l.dropSnapshotsDurably(0); err != nil {
+	if err := l.snapshots.dropDurablyFrom(0); err != nil {
 		return err
 	}
-	l.producing.Lock()
-	defer l.producing.Unlock()
-	l.producers.Clear(at)
-	l.high.Store(int64(at))
-	l.publishUnstable()
+	l.producers.restartAt(at)
 	return nil
-}
-
-// clearEpochs removes all leader epochs. A tiered log does so durably, because after a crash the old epochs would make it claim the offsets below its new
-// segment (see verifyStartFile). Removing the file works on a full disk too.
-func (l *Log) clearEpochs() error {
-	l.epochLock.Lock()
-	l.newEpochs = l.epochs.Len() > 0 || l.newEpochs
-	l.epochs.Clear()
-	tiered := l.MayBeTiered()
-	if tiered {
-		l.epochSum = sumOf(l.epochs)
-	}
-	l.epochLock.Unlock()
-	if !tiered {
-		return nil
-	}
-	return l.dir.RemoveDurably(checkpoint.EpochsFile)
 }
 
 // dropAll durably removes the files of all segments. The caller must then call createOnlySegment.
@@ -294,8 +257,8 @@ func (l *Log) dropAll() error {
 	if err := l.dir.persistTopicID(); err != nil {
 		return err
 	}
-	l.copied.Store(0)
-	if err := l.unrecord(*l.segments.Load()); err != nil {
+	l.tiering.copied.Store(0)
+	if err := l.derived.unrecord(*l.segments.Load()); err != nil {
 		return err
 	}
 	if err := l.drop(*l.segments.Load()); err != nil {
@@ -312,11 +275,11 @@ func (l *Log) createOnlySegment(start, end kafka.Offset) error {
 	}
 	l.dir.newFiles = true
 	l.segments.Store(&[]*segment{s})
-	l.segmentCreated()
-	l.start.Store(int64(start))
+	l.owner.SegmentCreated(l)
+	l.deletions.setStart(start)
 	l.end.Store(int64(end))
-	l.suspended.Store(nil)
-	return l.dropCorruptMarkers()
+	l.producers.suspended.Store(nil)
+	return l.corruptions.dropMarkers()
 }
 
 // EverTruncated reports whether the log has been truncated since it was opened.

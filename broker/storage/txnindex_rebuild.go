@@ -13,71 +13,72 @@ import (
 )
 
 // repairAborted rebuilds the first corrupt transaction index from an offset on.
-func (l *Log) repairAborted(from kafka.Offset) error {
-	all := *l.segments.Load()
+func (d *derivedFiles) repairAborted(from kafka.Offset) error {
+	all := *d.log.segments.Load()
 	for _, s := range all[max(floor(all, from), 0):] {
 		if _, err := s.aborted.All(); errors.Is(err, index.ErrCorruptTxn) {
-			return l.repairAbortedOf(s)
+			return d.repairAbortedOf(s)
 		}
 	}
 	return nil
 }
 
 // repairAbortedOf rebuilds the transaction index of a segment if it is corrupt, without blocking appends. It does nothing if the log changes concurrently.
-func (l *Log) repairAbortedOf(s *segment) error {
-	l.derived.rebuilding.Lock()
-	defer l.derived.rebuilding.Unlock()
+func (d *derivedFiles) repairAbortedOf(s *segment) error {
+	d.rebuilding.Lock()
+	defer d.rebuilding.Unlock()
 	if _, err := s.aborted.All(); !errors.Is(err, index.ErrCorruptTxn) {
 		return nil
 	}
-	list, state, err := l.deriveUnlocked(s)
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if !l.current(state) || errors.Is(err, filecache.ErrGone) {
+	list, state, err := d.deriveUnlocked(s)
+	d.log.appending.Lock()
+	defer d.log.appending.Unlock()
+	if !d.log.current(state) || errors.Is(err, filecache.ErrGone) {
 		return nil
 	}
-	return l.storeAborted(s, list, err)
+	return d.storeAborted(s, list, err)
 }
 
-// rebuildAborted is like repairAbortedOf, but l.appending must be held.
-func (l *Log) rebuildAborted(s *segment) error {
-	list, err := l.planReplay(s.base, l.endOfSegment(s)).run()
-	return l.storeAborted(s, list, err)
+// rebuildAborted is like repairAbortedOf, but Log.appending must be held.
+func (d *derivedFiles) rebuildAborted(s *segment) error {
+	list, err := d.log.producers.planReplay(s.base, d.log.endOfSegment(s)).run()
+	return d.storeAborted(s, list, err)
 }
 
-// deriveUnlocked returns the aborted transactions whose markers are in a segment, as of the returned state. l.appending must not be held.
-func (l *Log) deriveUnlocked(s *segment) ([]AbortedTransaction, segmentState, error) {
+// deriveUnlocked returns the aborted transactions whose markers are in a segment, as of the returned state. Log.appending must not be held.
+func (d *derivedFiles) deriveUnlocked(s *segment) ([]AbortedTransaction, segmentState, error) {
+	l := d.log
 	l.appending.Lock()
 	state := l.stateOf(s)
-	r := l.planReplay(s.base, state.end)
+	r := l.producers.planReplay(s.base, state.end)
 	l.appending.Unlock()
 	list, err := r.run()
 	return list, state, err
 }
 
 // storeAborted completes the rebuild of a transaction index with the result of a replay. If corrupt batches prevented it, read_committed fetches from the
-// segment fail until the repair, because it is unknown which records are committed. l.appending must be held.
-func (l *Log) storeAborted(s *segment, list []AbortedTransaction, failure error) error {
+// segment fail until the repair, because it is unknown which records are committed. Log.appending must be held.
+func (d *derivedFiles) storeAborted(s *segment, list []AbortedTransaction, failure error) error {
 	_, cause := s.aborted.All()
 	switch {
 	case cause == nil: // An append has rebuilt the index, and may have added entries.
 		return nil
 	case failure == nil:
-		l.dir.logIndexRebuild(s.aborted.File().Name(), cause)
-		l.derived.saved = nil
+		d.log.dir.logIndexRebuild(s.aborted.File().Name(), cause)
+		d.saved = nil
 		return s.aborted.Replace(list)
 	case FaultOf(failure) == CorruptionFault:
-		l.recordReplayFailure(failure)
+		d.log.corruptions.recordReplayFailure(failure)
 		s.aborted.MarkLost(failure)
 	}
 	return failure
 }
 
-// recordReplayFailure starts the repair of the batch at which a replay has failed. l.appending must be held.
-func (l *Log) recordReplayFailure(err error) {
-	all := *l.segments.Load()
-	if i := floor(all, CorruptionOf(l.Partition(), err, 0).Segment); i >= 0 {
-		l.recordCorruption(all[i], err, all[i].base)
+// recordReplayFailure starts the repair of the batch at which a replay has failed. Log.appending must be held.
+func (cs *Corruptions) recordReplayFailure(err error) {
+	all := *cs.log.segments.Load()
+	if i := floor(all, CorruptionOf(cs.log.Partition(), err, 0).Segment); i >= 0 {
+		cs.record(all[i], err, all[i].base)
 	}
 }
 
@@ -87,13 +88,6 @@ type replayPlan struct {
 	states         *producer.State
 	from, base, to kafka.Offset
 	err            error // why there is no state at offset from
-}
-
-// planReplay selects the snapshot from which a replay starts. l.appending must be held.
-func (l *Log) planReplay(base, to kafka.Offset) replayPlan {
-	r := replayPlan{all: *l.segments.Load(), base: base, to: to}
-	r.states, r.from, r.err = l.statesBefore(r.all[0].base, base)
-	return r
 }
 
 func (r replayPlan) run() (aborted []AbortedTransaction, _ error) {

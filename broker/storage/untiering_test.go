@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -31,7 +32,7 @@ func TestRetentionAfterTieringConfigsWereRemoved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := newTail(t)
 			x.stop(true)
-			x.o.Config, x.o.ConfirmUntiered = onTieringBroker(c.topic...), func() bool { return !c.oldImage }
+			x.o.Config, ownerOf(&x.o).confirms = onTieringBroker(c.topic...), func() bool { return !c.oldImage }
 			if x.open(); !c.deleted {
 				x.ConfirmTopic()
 			}
@@ -42,8 +43,8 @@ func TestRetentionAfterTieringConfigsWereRemoved(t *testing.T) {
 				x.retainAt(testNow + c.nowMs)
 			}
 			x.wantStarts(c.start, c.localStart)
-			if want := c.start == 0 && !c.oldImage && !c.deleted; x.HasUnreadablePrefix() != want || x.MayBeTiered() != (c.start == 0) {
-				t.Errorf("got HasUnreadablePrefix %t and MayBeTiered %t", x.HasUnreadablePrefix(), x.MayBeTiered())
+			if want := c.start == 0 && !c.oldImage && !c.deleted; x.tiering.State() == tier.Stranded != want || x.tiering.State() != tier.Local != (c.start == 0) {
+				t.Errorf("got HasUnreadablePrefix %t and MayBeTiered %t", x.tiering.State() == tier.Stranded, x.tiering.State() != tier.Local)
 			}
 		})
 	}

@@ -35,6 +35,8 @@ var forbidden = []struct {
 	reason string
 }{
 	{"quorum/raft", []string{"listener"}, "Raft has its own port and must not wait for client requests"},
+	{"broker/storage", []string{"broker/remote", "broker/replica"}, "a log is local, and learns of remote copies from its callers"},
+	{"broker/replica", []string{"broker/remote"}, "a replica reaches remote storage only through its Tier"},
 	{"console", []string{"broker", "node", "quorum"}, "the console works with any Kafka cluster, through package admin"},
 }
 

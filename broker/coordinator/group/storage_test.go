@@ -7,14 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	randv2 "math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
-
-	randv2 "math/rand/v2"
 
 	"kvorum/broker/coordinator/group/core"
 	logcore "kvorum/broker/coordinator/statelog/core"
@@ -81,7 +80,7 @@ func (l *storedLog) WaitCommitted(context.Context, kafka.Offset) error {
 
 // Repair skips the corrupt records, because there is no other replica.
 func (l *storedLog) Repair(_ context.Context, corrupt kafka.Offset) (kafka.Offset, error) {
-	c, _ := l.CorruptionAt(corrupt)
+	c, _ := l.Corruptions().At(corrupt)
 	return c.To, nil
 }
 

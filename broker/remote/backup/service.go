@@ -66,7 +66,7 @@ type Led struct {
 // position returns the partition's committed offsets, or false if the broker has lost the leadership. The start is not the log start offset if that
 // lacks a proof, because the backup would then drop records that only this replica has lost.
 func (l Led) position(now time.Time) (format.Position, bool) {
-	deleted := l.Log.DeletionNote().State
+	deleted := l.Log.Deletions().Note().State
 	start := min(deleted.Start, max(deleted.Deleted(), deleted.Inherited))
 	end, err := l.Committed()
 	key := format.Key{TopicID: l.Log.TopicID(), Partition: l.Log.Partition().Partition}

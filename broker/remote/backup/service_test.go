@@ -170,7 +170,7 @@ func TestOnlyNewRecordsAreUploaded(t *testing.T) {
 	if n := len(w.logObjects()); n != 4+format.KeptGenerations {
 		t.Errorf("the bucket has %d objects, want four chunks and the retained generations", n)
 	}
-	_, err := w.log.DeleteRecordsTo(2)
+	_, err := w.log.Deletions().DeleteRecordsTo(2)
 	check(t, err)
 	w.backUpLogs(s)
 	g := w.latest("c", "d")
@@ -459,7 +459,7 @@ func TestDeletionDuringTheBackupIsNoFailure(t *testing.T) {
 	w.write(0, "a")
 	w.write(1, "b")
 	trimming := func() (kafka.Offset, error) {
-		_, err := w.log.DeleteRecordsTo(1)
+		_, err := w.log.Deletions().DeleteRecordsTo(1)
 		return w.log.HighWatermark(), err
 	}
 	w.backUpLogs(w.broker(1, 0, func(c *Config) { c.Led = func() []Led { return []Led{{w.log, 0, trimming}} } }))

@@ -107,7 +107,7 @@ func (w *world) stopCompacting() {
 }
 
 func (w *world) tier(at kafka.Offset) object.Location {
-	sealed, err := w.log.LendSegment(at)
+	sealed, err := w.log.Tiering().LendSegment(at)
 	check(w.t, err)
 	defer sealed.Release()
 	p := core.Partition{TopicPartition: w.log.Partition(), TopicID: topicID}
@@ -135,7 +135,7 @@ func TestBackupOfAnUncompactedTopicIsRemovedWithItsRecords(t *testing.T) {
 	w, s := backedUp(t)
 	w.stopCompacting()
 	for _, start := range []kafka.Offset{1, 2} {
-		check(t, w.log.AdvanceStartDurably(start))
+		check(t, w.log.Deletions().AdvanceDurably(start))
 		w.sweepAfter(s, 2*sweepInterval, start < 2)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -18,7 +19,7 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 		return Segment{}, false
 	}
 	from, local := l.nextOffsetToCopy(), l.Log.Segments
-	first := slices.IndexFunc(local, func(s LocalSegment) bool { return s.Base > from }) - 1
+	first := slices.IndexFunc(local, func(s tier.LocalSegment) bool { return s.Base > from }) - 1
 	if first < 0 {
 		return Segment{}, false
 	}
@@ -30,10 +31,10 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 		return Segment{}, false
 	}
 	s, start, end := local[next-1], local[first].Base, local[next].Base
-	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.lastWrittenMs(), sizeFrom(local, end)) {
+	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.LastWrittenMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}
-	return Segment{Start: start, Last: end - 1, MaxTimestampMs: s.lastWrittenMs(), Epochs: l.Log.epochsOf(start, end), Size: int32(s.Size)}, true
+	return Segment{Start: start, Last: end - 1, MaxTimestampMs: s.LastWrittenMs(), Epochs: l.Log.epochsOf(start, end), Size: int32(s.Size)}, true
 }
 
 // nextOffsetToCopy returns an offset in the local segment to copy next. It skips segments without a leader epoch.
@@ -73,7 +74,7 @@ func (l Log) epochsOf(from, end kafka.Offset) []kafka.EpochStart {
 }
 
 // sizeFrom returns the size of the local segments that begin at or after an offset.
-func sizeFrom(local []LocalSegment, from kafka.Offset) (size int64) {
+func sizeFrom(local []tier.LocalSegment, from kafka.Offset) (size int64) {
 	for i := len(local) - 1; i >= 0 && local[i].Base >= from; i-- {
 		size += local[i].Size
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -17,10 +18,10 @@ func epochs(pairs ...int) (all []kafka.EpochStart) {
 }
 
 // local returns segments in which every record has one byte. The active segment is empty.
-func local(bases ...kafka.Offset) (all []LocalSegment) {
+func local(bases ...kafka.Offset) (all []tier.LocalSegment) {
 	for i, base := range bases {
 		end := bases[min(i+1, len(bases)-1)]
-		all = append(all, LocalSegment{Base: base, Size: int64(end - base), MaxTimestampMs: int64(end - 1)})
+		all = append(all, tier.LocalSegment{Base: base, Size: int64(end - base), MaxTimestampMs: int64(end - 1)})
 	}
 	return all
 }
@@ -50,7 +51,7 @@ func advance(t testing.TB, c *Catalog, id SegmentID, states ...State) {
 // leaderWith returns the leader of a log with offsets 0 to 399 in epoch 0, of which 200 and later are local.
 func leaderWith(t testing.TB, finished ...Segment) Leader {
 	l := Leader{
-		Log:     Log{LastStable: 400, End: 400, Epochs: epochs(0, 0), Segments: local(200, 300, 400)},
+		Log:     LogOf(tier.Layout{LastStable: 400, End: 400, Epochs: epochs(0, 0), Segments: local(200, 300, 400)}),
 		Catalog: new(Catalog), CatalogCurrent: true, Confirmed: true, Leads: true,
 		Policy: Policy{RetentionMs: -1, RetentionBytes: -1, CopyLagBytes: -1},
 	}
@@ -274,7 +275,7 @@ func TestDeletable(t *testing.T) {
 		{"segment of a later leader", func(l *Leader) { l.Log.Start = 50; add(t, l.Catalog, remote(9, 0, 9, 1, 0), CopyFinished) }, nil},
 		{"another history within retention", func(l *Leader) { l.Log.Epochs, l.Epoch = epochs(0, 0, 1, 50), 1 }, nil},
 		{"another history before the first epoch", func(l *Leader) { l.Log.Start, l.Log.Epochs, l.Epoch = 50, epochs(1, 50), 1 }, nil},
-		{"empty replica elected", func(l *Leader) { l.Log, l.Epoch = Log{Epochs: epochs(1, 0), Segments: local(0)}, 1 }, nil},
+		{"empty replica elected", func(l *Leader) { l.Log, l.Epoch = LogOf(tier.Layout{Epochs: epochs(1, 0), Segments: local(0)}), 1 }, nil},
 		{"expired part of another history", func(l *Leader) { l.Log.Epochs, l.Epoch, l.Policy.RetentionMs = epochs(1, 0), 1, abandonedAfterMs-150 }, []byte{1}},
 	} {
 		l := leaderWith(t, first, second)

@@ -36,7 +36,7 @@ func (l Leader) NextStart(nowMs int64) kafka.Offset {
 	}
 	// These segments will never be copied, so they expire from the local tier.
 	for i, next := range l.Log.Segments[1:] {
-		if next.Base > start && !l.expires(next.Base, l.Log.Segments[i].lastWrittenMs(), 0, nowMs) {
+		if next.Base > start && !l.expires(next.Base, l.Log.Segments[i].LastWrittenMs(), 0, nowMs) {
 			break
 		}
 		start = max(start, next.Base)

@@ -5,46 +5,20 @@ import (
 	"slices"
 	"sort"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
 
 // Log describes a replica's log. Its leader epochs are its lineage: they determine which remote segments hold its records.
 type Log struct {
-	// Start is the log start offset, which may be below the first local segment. End is the log end offset.
-	Start, LastStable, End kafka.Offset
-	// ProvenStart is the offset below which the deletion of the records is known to be legitimate. It is at most Start. The proof does not cover the
-	// records of leader epochs after ProvenEpoch, which an unclean election can put at the same offsets.
-	ProvenStart kafka.Offset
-	ProvenEpoch kafka.LeaderEpoch
-	// Settled is an offset below which no replica has records, although no deletion may have called for that. It is at most Start.
-	Settled kafka.Offset
-	// Epochs lists the leader epochs from Start on, in ascending order.
-	Epochs []kafka.EpochStart
-	// Segments lists the local segments in ascending order. The last one is the active segment, so the list is never empty.
-	Segments []LocalSegment
+	tier.Layout
 	// Defective holds the remote segments whose objects the replica has found to be missing or corrupt. They do not count as copies of local records.
 	Defective map[SegmentID]bool
 }
 
-// LocalSegment describes a segment on a replica's disk.
-type LocalSegment struct {
-	Base kafka.Offset
-	Size int64
-	// MaxTimestampMs is negative if the records have no timestamps. ModifiedMs is the file's modification time.
-	MaxTimestampMs, ModifiedMs int64
-}
-
-// lastWrittenMs returns the time by which retention judges the segment (LogSegment.largestTimestamp in Apache Kafka).
-func (s LocalSegment) lastWrittenMs() int64 {
-	if s.MaxTimestampMs < 0 {
-		return s.ModifiedMs
-	}
-	return s.MaxTimestampMs
-}
-
-// LocalStart returns the first offset that the replica can read from its own disk.
-func (l Log) LocalStart() kafka.Offset { return max(l.Start, l.Segments[0].Base) }
+// LogOf returns the description of a log that knows no defective remote segments.
+func LogOf(l tier.Layout) Log { return Log{Layout: l} }
 
 // provenFor returns the offset below which the records of a segment are known to be deleted.
 func (l Log) provenFor(s Segment) kafka.Offset {

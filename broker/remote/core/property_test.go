@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -20,7 +21,7 @@ type modelReplica struct {
 func (r *modelReplica) end() kafka.Offset { return kafka.Offset(len(r.records)) }
 
 func (r *modelReplica) log() Log {
-	l := Log{Start: r.start, ProvenStart: r.start, ProvenEpoch: math.MaxInt32, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)}
+	l := LogOf(tier.Layout{Start: r.start, ProvenStart: r.start, ProvenEpoch: math.MaxInt32, LastStable: r.end(), End: r.end(), Segments: local(r.bases...)})
 	l.Segments[len(r.bases)-1].Size = int64(r.end() - r.bases[len(r.bases)-1])
 	for o := r.start; o < r.end(); o++ {
 		if o == r.start || r.records[o] != r.records[o-1] {

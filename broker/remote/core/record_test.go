@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -47,7 +48,7 @@ func TestApacheRecordsRoundTripAndFold(t *testing.T) {
 		}
 	}
 	var got []string
-	for e := range c.Extents(Log{End: 3000, Epochs: epochs(0, 0)}, 0) {
+	for e := range c.Extents(LogOf(tier.Layout{End: 3000, Epochs: epochs(0, 0)}), 0) {
 		got = append(got, fmt.Sprint(e.Segment.ID, e.From, e.End, e.Segment.TxnIndexEmpty))
 	}
 	if want := []string{"FbVFE99URDOUiycqvdXfmg 0 1021 true", "vAELAPHlRM-rn9XA_uryQg 1021 2042 false"}; !reflect.DeepEqual(got, want) {
@@ -106,7 +107,7 @@ func FuzzDecodeRecord(f *testing.F) {
 		if r.Type == SegmentAdded {
 			c := new(Catalog)
 			add(t, c, r.Segment, CopyFinished)
-			l := Log{End: r.Segment.Last + 1, Epochs: r.Segment.Epochs, Segments: local(r.Segment.Start)}
+			l := LogOf(tier.Layout{End: r.Segment.Last + 1, Epochs: r.Segment.Epochs, Segments: local(r.Segment.Start)})
 			if end := c.CopiedEnd(l); end > l.End {
 				t.Fatalf("the copied range ends at %d, after the log end offset %d", end, l.End)
 			}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kbin"
+
+	"kvorum/broker/storage/tier"
 )
 
 func TestSnapshotPreservesTheFold(t *testing.T) {
@@ -40,7 +42,7 @@ func TestSnapshotPreservesTheFold(t *testing.T) {
 			t.Errorf("epoch %d has index %+v, want %+v", epoch, x, want)
 		}
 	}
-	if e, _ := got.Find(Log{End: 400, Epochs: epochs(2, 250)}, 300); e.Segment.ID != (SegmentID{6}) {
+	if e, _ := got.Find(LogOf(tier.Layout{End: 400, Epochs: epochs(2, 250)}), 300); e.Segment.ID != (SegmentID{6}) {
 		t.Errorf("found %+v, want the latest copy", e.Segment)
 	}
 	for n := range data {

@@ -36,7 +36,7 @@ func (c *Catalog) Usage(l Log) Usage {
 			continue
 		}
 		if u.CopyLagSegments == 0 {
-			u.OldestUncopiedMs = l.Segments[i].lastWrittenMs()
+			u.OldestUncopiedMs = l.Segments[i].LastWrittenMs()
 		}
 		u.CopyLagBytes, u.CopyLagSegments = u.CopyLagBytes+l.Segments[i].Size, u.CopyLagSegments+1
 	}

@@ -148,7 +148,7 @@ func TestWrongIndexesDoNotChangeResults(t *testing.T) {
 			f.fill(1, 30, 100)
 			l := f.upload(object.Options{ChunkSize: 1000})
 			f.dropChecksums(0)
-			sealed := must(f.log.LendSegment(0))
+			sealed := must(f.log.Tiering().LendSegment(0))
 			defer sealed.Release()
 			f.edit(0, object.IndexesObject, func(data []byte) []byte {
 				damage(data[:len(sealed.OffsetIndex)], data[len(sealed.OffsetIndex):][:len(sealed.TimeIndex)], uint32(sealed.Size/30))

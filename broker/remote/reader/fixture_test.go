@@ -123,10 +123,10 @@ func (f *fixture) fill(segments, batches, size int) {
 // upload copies all sealed segments, and returns the layout of a replica that has deleted them.
 func (f *fixture) upload(options object.Options) core.Log {
 	f.log.SetHighWatermark(f.log.LogEnd())
-	l := f.log.Layout()
+	l := core.LogOf(f.log.Tiering().Layout())
 	last := len(l.Segments) - 1
 	for _, local := range l.Segments[:last] {
-		sealed := must(f.log.LendSegment(local.Base))
+		sealed := must(f.log.Tiering().LendSegment(local.Base))
 		s := core.Segment{
 			ID: core.SegmentID{1, byte(len(f.segments))}, Start: local.Base, Last: sealed.End - 1, MaxTimestampMs: local.MaxTimestampMs,
 			Size: int32(sealed.Size), TxnIndexEmpty: sealed.TransactionIndex == nil,

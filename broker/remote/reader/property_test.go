@@ -36,7 +36,7 @@ func writeRandomLog(t *rapid.T, f *fixture) {
 			f.endTransaction(id, step == 9)
 		default:
 			gap, size := rapid.SampledFrom([]kafka.Offset{0, 0, 0, 3}).Draw(t, "gap"), rapid.SampledFrom([]int{5, 100, 700}).Draw(t, "size")
-			if l := f.log.Layout(); l.Segments[len(l.Segments)-1].Size == 0 {
+			if l := core.LogOf(f.log.Tiering().Layout()); l.Segments[len(l.Segments)-1].Size == 0 {
 				gap = 0
 			}
 			f.write(id, gap, size, rapid.SliceOfN(rapid.Int64Range(testNow, testNow+200), 1, 3).Draw(t, "timestamps")...)

@@ -123,13 +123,13 @@ func (w *logWriter) writeLog(ctx context.Context, r replica) error {
 	c.FlushMessages, c.SegmentMs, c.MaxCompactionLagMs = math.MaxInt64, math.MaxInt64, math.MaxInt64 // The log is flushed once, and rolls only by size.
 	l, err := storage.Open(storage.Options{
 		Partition: id.TopicPartition, TopicID: id.TopicID, Dir: dir, Files: w.files, Config: c, ProducerExpirationMs: math.MaxInt64, NowMs: w.plan.LastBackupMs,
-		ProducerReset: func() kafka.ProducerReset { return mirrorstate.ResetOf(w.image, id.TopicID, id.Partition) },
+		Owner: logOwner{reset: mirrorstate.ResetOf(w.image, id.TopicID, id.Partition)},
 	})
 	if err != nil {
 		return err
 	}
 	if err = w.fill(ctx, l, r); err == nil { // The log's own record of its start offset takes precedence over the checkpoint.
-		_, err = l.DeleteRecordsTo(min(r.topic.Partitions[r.id].Start, l.SetHighWatermark(l.LogEnd())))
+		_, err = l.Deletions().DeleteRecordsTo(min(r.topic.Partitions[r.id].Start, l.SetHighWatermark(l.LogEnd())))
 	}
 	if err := errors.Join(err, l.Close()); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (w *logWriter) fill(ctx context.Context, l *storage.Log, r replica) error {
 			return err
 		}
 		t.start.LogStart = p.Start
-		if err := l.RestartFromRemote(t.start); err != nil {
+		if err := l.Tiering().Restart(t.start); err != nil {
 			return err
 		}
 		return w.abortTransactions(l)
@@ -278,7 +278,7 @@ func (w *logWriter) appendChunk(l *storage.Log, data []byte, state logcore.Fold)
 // abortTransactions ends the transactions that are open at the end of the log. No coordinator knows them, so they would otherwise block read_committed
 // consumers forever.
 func (w *logWriter) abortTransactions(l *storage.Log) error {
-	producers := l.Producers()
+	producers := l.Producers().All()
 	slices.SortFunc(producers, func(a, b producer.Entry) int { return cmp.Compare(a.ID, b.ID) })
 	for _, e := range producers {
 		if e.TransactionFirst == kafka.NoOffset {
@@ -307,3 +307,11 @@ func (w *logWriter) appendRecords(l *storage.Log, records []logcore.Record) erro
 	}
 	return nil
 }
+
+// logOwner supplies the producer reset of a log that is being restored.
+type logOwner struct {
+	storage.Standalone
+	reset kafka.ProducerReset
+}
+
+func (o logOwner) ProducerReset() kafka.ProducerReset { return o.reset }

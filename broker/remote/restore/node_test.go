@@ -18,6 +18,7 @@ import (
 	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/restore/plan"
+	"kvorum/broker/storage/tier"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
@@ -39,7 +40,7 @@ func (b *generatedBucket) restore(t *testing.T, n *Node) (*plan.Plan, string) {
 		check(t, err)
 		digest.Write(data)
 		for id, c := range foldCatalog(t, data) {
-			for range c.Extents(core.Log{LastStable: end, End: end, Epochs: []kafka.EpochStart{{}}}, 0) {
+			for range c.Extents(core.Log{Layout: tier.Layout{LastStable: end, End: end, Epochs: []kafka.EpochStart{{}}}}, 0) {
 				segments++
 			}
 			memory += catalog.Overhead(id) + c.MemoryBytes()

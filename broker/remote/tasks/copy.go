@@ -18,7 +18,7 @@ const cleanupTimeout = 3 * time.Second
 // CancelsCopy reports whether the caller must cancel a running Copy. A new leader epoch alone does not cancel it, because a leader that stays leader keeps
 // its records.
 func CancelsCopy(leads bool, config storage.LogConfig) bool {
-	return !leads || config.RemoteMode() != core.Tiered || config.RemotePolicy().CopyDisabled
+	return !leads || ModeOf(config) != core.Tiered || PolicyOf(config).CopyDisabled
 }
 
 // UploadStalled reports whether an upload hangs.
@@ -35,7 +35,7 @@ func (p *Partition) copyNext(ctx context.Context, s State) error {
 	if err := p.Bucket.ConfirmLocation(ctx); err != nil {
 		return err
 	}
-	sealed, err := s.Log.LendSegment(segment.Start)
+	sealed, err := s.Log.Tiering().LendSegment(segment.Start)
 	if err == nil {
 		defer sealed.Release()
 		if epoch, leads := p.replica.LeaderEpoch(); !leads || epoch != s.Epoch || sealed.End != segment.Last+1 || sealed.Size != int64(segment.Size) {
@@ -49,7 +49,7 @@ func (p *Partition) copyNext(ctx context.Context, s State) error {
 	}
 	p.CountCopy(p.name.Topic, 0, ctx.Err() == nil)
 	if errors.Is(err, object.ErrCorrupt) {
-		err = errors.Join(err, s.Log.Inspect(segment.Start, int64(segment.Size))) // This starts the repair.
+		err = errors.Join(err, s.Log.Corruptions().Inspect(segment.Start, int64(segment.Size))) // This starts the repair.
 	}
 	return fmt.Errorf("copy the segment at offset %d: %w", segment.Start, err)
 }

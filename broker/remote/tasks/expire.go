@@ -36,7 +36,7 @@ func (p *Partition) expire(ctx context.Context, before State) error {
 		return err
 	}
 	s, ok := p.state()
-	if !ok || s.Epoch != before.Epoch || s.Config.RemoteMode() != before.Config.RemoteMode() {
+	if !ok || s.Epoch != before.Epoch || ModeOf(s.Config) != ModeOf(before.Config) {
 		return ErrNoWork
 	}
 	e = p.recheck(s, peers, e, nowMs)

@@ -94,7 +94,7 @@ func (p *Partition) state() (State, bool) {
 		return s, false
 	}
 	s.Epoch, s.Leads = p.replica.LeaderEpoch()
-	s.Config, s.Layout = s.Log.Config(), s.Log.Layout()
+	s.Config, s.Layout = s.Log.Config(), core.LogOf(s.Log.Tiering().Layout())
 	s.Layout.Defective, s.kvorumReplicas = p.Bucket.Defective(p.name), p.replica.KvorumReplicas()
 	return s, true
 }
@@ -104,7 +104,7 @@ func (p *Partition) state() (State, bool) {
 func (p *Partition) decide(s State, f func(core.Leader)) (loaded bool) {
 	return p.Catalogs.View(p.name, func(c *core.Catalog) {
 		l := core.Leader{
-			Log: s.Layout, Epoch: s.Epoch, Catalog: c, Policy: s.Config.RemotePolicy(), Mode: s.Config.RemoteMode(), CatalogCurrent: s.Leads,
+			Log: s.Layout, Epoch: s.Epoch, Catalog: c, Policy: PolicyOf(s.Config), Mode: ModeOf(s.Config), CatalogCurrent: s.Leads,
 			Broker: p.Self, Confirmed: s.confirmed, Leads: s.Leads, KvorumReplicas: s.kvorumReplicas, Replicated: true,
 		}
 		if id := p.copying.Load(); id != nil {
@@ -152,8 +152,8 @@ func (p *Partition) Survey() (Survey, bool) {
 	})
 	if v.Loaded && s.Config.Tiered {
 		v.CopiedEnd = copied.Offset
-		s.Log.SetCopiedEnd(copied.Offset, copied.Epoch)
-		v.Wanted[Release] = s.Log.SelectedEnd() > s.Layout.LocalStart()
+		s.Log.Tiering().SetCopiedEnd(copied.Offset, copied.Epoch)
+		v.Wanted[Release] = s.Log.Tiering().SelectedEnd() > s.Layout.LocalStart()
 	}
 	return v, true
 }

@@ -60,7 +60,7 @@ func (p peerStates) restrict(l core.Leader, config storage.LogConfig) core.Leade
 
 // objection returns the reason for which restrict has left nothing to delete.
 func (p peerStates) objection(config storage.LogConfig) error {
-	if dependent := core.DependsOnRemote(p.all); config.RemoteMode() == core.Discarding && len(dependent) > 0 {
+	if dependent := core.DependsOnRemote(p.all); ModeOf(config) == core.Discarding && len(dependent) > 0 {
 		return fmt.Errorf("%w until brokers %v are online and have all records on their disks", ErrPostponed, dependent)
 	}
 	basis := config.Retention().Basis

@@ -11,7 +11,7 @@ import (
 // missing or truncated becomes a known defect. The replica then retains the records, and the leader uploads them again.
 func (p *Partition) release(ctx context.Context, s State) error {
 	var steps []core.Release
-	selected := s.Log.SelectedEnd()
+	selected := s.Log.Tiering().SelectedEnd()
 	p.Catalogs.View(p.name, func(c *core.Catalog) { steps = c.Releases(s.Layout, selected, p.ReleaseBatch) })
 	verified, err := kafka.EpochOffset{Epoch: kafka.NoEpoch}, ErrNoWork
 	for _, step := range steps {

@@ -12,7 +12,7 @@ import (
 
 // PositionOf returns the position of a follower's log or of a repair copy.
 func PositionOf(l *storage.Log) core.Position {
-	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.LatestEpoch(), Note: l.DeletionNote()}
+	at := core.Position{End: l.FlushedEnd(), HighWatermark: l.HighWatermark(), LastEpoch: l.Epochs().Latest(), Note: l.Deletions().Note()}
 	at.LogStart, at.Tiered, at.Empty = at.Note.Start, l.Config().Tiered, l.LocalStart() == l.LogEnd()
 	return at
 }
@@ -20,7 +20,7 @@ func PositionOf(l *storage.Log) core.Position {
 // EpochEndsOf returns the leader epoch lookup of a log.
 func EpochEndsOf(l *storage.Log) core.EpochEnd {
 	return func(epoch kafka.LeaderEpoch) kafka.EpochOffset {
-		found, end := l.EpochEnd(epoch)
+		found, end := l.Epochs().End(epoch)
 		return kafka.EpochOffset{Epoch: found, Offset: end}
 	}
 }
@@ -34,7 +34,7 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	}
 	var err error
 	if d.InheritPurge {
-		err = l.InheritPurge(d.Note.Purge)
+		err = l.Deletions().InheritPurge(d.Note.Purge)
 	}
 	switch {
 	case err != nil:
@@ -45,20 +45,20 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	case d.Append:
 		err = AppendCompacted(l, source, awaited, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
 	default:
-		err = l.InheritCompaction(source, awaited, nil, d.HighWatermark)
+		err = l.Deletions().InheritCompaction(source, awaited, nil, d.HighWatermark)
 	}
 	if err != nil {
 		return err
 	}
 	if setHighWatermark(); d.Note != nil {
-		_, err = l.LearnDeletions(*d.Note, deletion.FromLeader)
+		_, err = l.Deletions().Learn(*d.Note, deletion.FromLeader)
 	}
 	return err
 }
 
 // AppendCompacted is Append for the records of a log that may have been compacted.
 func AppendCompacted(l *storage.Log, source deletion.Compaction, awaited deletion.Presence, records []byte, committed kafka.Offset, nowMs int64) error {
-	if err := l.InheritCompaction(source, awaited, records, committed); err != nil {
+	if err := l.Deletions().InheritCompaction(source, awaited, records, committed); err != nil {
 		return err
 	}
 	return Append(l, records, committed, nowMs)
@@ -72,26 +72,26 @@ func Append(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64)
 	if err != nil || v.BaseOffset() >= l.LogEnd() || v.EndOffset() <= l.LogEnd() || l.LogStart() != l.LogEnd() {
 		return appendBatches(l, records, committed, nowMs)
 	}
-	own := l.DeletionNote()
+	own := l.Deletions().Note()
 	err = l.TruncateFullyAndStartAt(v.BaseOffset())
 	if err == nil {
-		err = l.InheritPurge(own.Purge)
+		err = l.Deletions().InheritPurge(own.Purge)
 	}
 	if err == nil {
-		err = l.InheritCompaction(own.Compaction, deletion.Present, records, committed)
+		err = l.Deletions().InheritCompaction(own.Compaction, deletion.Present, records, committed)
 	}
 	if err == nil {
 		err = appendBatches(l, records, committed, nowMs)
 	}
 	if err == nil {
 		l.SetHighWatermark(own.Start)
-		_, err = l.LearnDeletions(own, deletion.FromSelf)
+		_, err = l.Deletions().Learn(own, deletion.FromSelf)
 	}
 	return err
 }
 
 func appendBatches(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64) error {
-	if err := l.RecordLateEpochStart(records, committed); err != nil {
+	if err := l.Deletions().RecordLateEpochStart(records, committed); err != nil {
 		return err
 	}
 	for len(records) > 0 {

@@ -14,6 +14,7 @@ import (
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/setaside"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
@@ -26,7 +27,7 @@ const expiryInterval = time.Minute
 // TruncationGuard sets records aside before a replica discards them, unless core has found them to be uncommitted.
 // It limits the damage of bugs and of unclean elections (docs/operate/set-aside-records.md). It is safe for concurrent use.
 type TruncationGuard struct {
-	*storage.SetAsideStore
+	*setaside.Store
 	dirs   *logdirs.Dirs
 	client *follower.Client
 	// committed and possiblyCommitted count the copies made since the broker started.
@@ -59,7 +60,7 @@ type blockage struct {
 }
 
 func newTruncationGuard(c Config) *TruncationGuard {
-	g := &TruncationGuard{SetAsideStore: storage.NewSetAsideStore(c.FS), dirs: c.Dirs, client: c.Client, blocked: map[blocker]blockage{}}
+	g := &TruncationGuard{Store: setaside.NewStore(c.FS), dirs: c.Dirs, client: c.Client, blocked: map[blocker]blockage{}}
 	for _, dir := range c.Dirs.StartupStates() {
 		if dir.Err != nil {
 			continue
@@ -110,7 +111,7 @@ func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) (id
 		log.Error("committed records are missing from the leader's log and were set aside; see `kvorum partitions set-aside list`")
 	} else {
 		g.possiblyCommitted.Add(1)
-		log.Info("records above the high watermark were set aside before truncation", "retention", storage.SetAsideRetention)
+		log.Info("records above the high watermark were set aside before truncation", "retention", setaside.Retention)
 	}
 	return a.ID, nil
 }

@@ -83,7 +83,7 @@ func (m *Move) copyChunk() (int, error) {
 		return 0, err
 	}
 	future.SetHighWatermark(l.HighWatermark())
-	return len(records), future.CopyDeletions(l)
+	return len(records), future.Deletions().CopyFrom(l)
 }
 
 // align truncates the future log to the prefix that it shares with the current log. It does so once after a restart and once after each truncation of
@@ -120,22 +120,22 @@ func (g *TruncationGuard) truncateFutureLog(l, future *storage.Log) error {
 		return future.RestartAtStartOf(l)
 	}
 	for {
-		latest := future.LatestEpoch()
-		known := min(latest, l.LatestEpoch()) // the current log may have lost more in a crash
+		latest := future.Epochs().Latest()
+		known := min(latest, l.Epochs().Latest()) // the current log may have lost more in a crash
 		if known == kafka.NoEpoch {
 			if future.LogEnd() == future.LocalStart() && future.LogEnd() <= l.LogEnd() {
 				return nil // the future log is empty
 			}
 			return restart()
 		}
-		epoch, end := l.EpochEnd(known)
+		epoch, end := l.Epochs().End(known)
 		if epoch == latest {
-			if err := truncate(min(end, l.LogEnd(), future.LogEnd())); err != nil || future.LogEnd() > l.DeletionNote().LateEpochStart {
+			if err := truncate(min(end, l.LogEnd(), future.LogEnd())); err != nil || future.LogEnd() > l.Deletions().Note().LateEpochStart {
 				return err
 			}
 			return truncate(future.HighWatermark()) // The epoch may really have ended earlier.
 		}
-		_, own := future.EpochEnd(epoch)
+		_, own := future.Epochs().End(epoch)
 		if epoch == kafka.NoEpoch || own == kafka.NoOffset || own >= future.LogEnd() {
 			return restart()
 		}

@@ -117,7 +117,7 @@ func (r *Replica) repairLog(ctx context.Context, leader kafka.BrokerID) (*storag
 	}
 	var leaderBytes int64
 	// The copy may be much larger than a local log that is incomplete.
-	if l := r.p.Log(); l != nil && (l.LacksPrefix() || l.PrefixGap() == deletion.MissingPrefix || r.p.State().Stale) {
+	if l := r.p.Log(); l != nil && (l.Tiering().State().LacksPrefix() || l.Deletions().PrefixGap() == deletion.MissingPrefix || r.p.State().Stale) {
 		var err error
 		if leaderBytes, err = r.client.LogSize(ctx, leader, name); err != nil {
 			return nil, fmt.Errorf("request the log size from leader %d: %w", leader, err)
@@ -182,7 +182,7 @@ func (c *fetchedCopy) skipRemote(ctx context.Context) error {
 	start, required, err := c.source.RemoteStart(ctx, tier, requested, c.replicaLog)
 	switch {
 	case err == nil && start != nil:
-		return c.log.RestartFromRemote(*start)
+		return c.log.Tiering().Restart(*start)
 	case errors.Is(err, follower.ErrDiverged):
 		return nil // The next fetch truncates the copy.
 	case required:
@@ -229,7 +229,7 @@ func (c *fetchedCopy) fetch(ctx context.Context) (fetched, error) {
 	if err != nil {
 		return fetched{}, err
 	}
-	requested.Note, requested.Noted = c.log.DeletionNote(), true // A note identifies the copy as a replica, although it may fetch as a consumer.
+	requested.Note, requested.Noted = c.log.Deletions().Note(), true // A note identifies the copy as a replica, although it may fetch as a consumer.
 	a, records, err := c.request(ctx, requested)
 	if err != nil {
 		return fetched{}, err

@@ -183,7 +183,7 @@ func (c *consumerCopy) setAside() error {
 // lostPrefix returns the whole log if the copy lacks its earliest records, or if the log is overcompacted.
 func (c *consumerCopy) lostPrefix(l *storage.Log) (core.Discard, error) {
 	from, discards, err := ReconcileStarts(c.log, l)
-	if discards == core.Uncommitted && l.DeletionNote().Overcompacted() {
+	if discards == core.Uncommitted && l.Deletions().Note().Overcompacted() {
 		from, discards = l.LocalStart(), c.overcompactedCommitment()
 	}
 	return core.Discard{From: from, Commitment: discards}, err
@@ -198,11 +198,11 @@ func (c *consumerCopy) lostTail(l *storage.Log) (*pendingTruncation, core.Discar
 	}
 	from := sharedEnd(c.log, l, t.to)
 	discards := core.CommitmentFrom(from, l.HighWatermark())
-	if l.DeletionNote().Compaction.End > from { // The truncation would have left the log overcompacted.
+	if l.Deletions().Note().Compaction.End > from { // The truncation would have left the log overcompacted.
 		if from = l.LocalStart(); discards != core.Committed {
 			discards = c.overcompactedCommitment()
 		}
-	} else if c.log.DeletionNote().MayHideDivergence(from) { // This is usual after an outage in a compacted topic, so it raises no alarm by itself.
+	} else if c.log.Deletions().Note().MayHideDivergence(from) { // This is usual after an outage in a compacted topic, so it raises no alarm by itself.
 		from = l.LocalStart()
 	}
 	return t, core.Discard{From: from, Commitment: discards}
@@ -211,7 +211,7 @@ func (c *consumerCopy) lostTail(l *storage.Log) (*pendingTruncation, core.Discar
 // overcompactedCommitment classifies the records of an overcompacted log that the copy replaces. The leader may lack other values than that log does.
 // Apache Kafka and earlier releases would not report that.
 func (c *consumerCopy) overcompactedCommitment() core.Commitment {
-	if c.log.DeletionNote().Overcompacted() || !c.r.p.State().LeaderReportsLosses {
+	if c.log.Deletions().Note().Overcompacted() || !c.r.p.State().LeaderReportsLosses {
 		return core.Committed
 	}
 	return core.PossiblyCommitted
@@ -224,7 +224,7 @@ func (c *consumerCopy) seal() (int, bool, error) {
 	if t := c.r.pendingIn(l, c.follower.Epoch()); t != nil && c.replaces != nil && *t == *c.replaces {
 		return 0, true, nil
 	}
-	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && c.log.DeletionNote().MayHideDivergence(end) && !s.Matched {
+	if end := l.LogEnd(); end > max(l.LogStart(), c.log.LogStart()) && c.log.Deletions().Note().MayHideDivergence(end) && !s.Matched {
 		return 0, false, nil // The fetcher will compare the log with the leader's.
 	}
 	covered, err := AddTail(c.log, l, s.Stale, c.r.client.Clock.Now().UnixMilli())
@@ -234,9 +234,9 @@ func (c *consumerCopy) seal() (int, bool, error) {
 // ReconcileStarts makes sure that replacing l with a repair copy neither brings back records that l has rightly deleted, nor drops records that only the
 // leader wrongly lacks. It returns the offset from which l must be set aside, and the classification of those records.
 func ReconcileStarts(replacement, l *storage.Log) (kafka.Offset, core.Commitment, error) {
-	_, err := replacement.LearnDeletions(l.DeletionNote(), deletion.FromSelf)
+	_, err := replacement.Deletions().Learn(l.Deletions().Note(), deletion.FromSelf)
 	if err == nil {
-		_, err = l.LearnDeletions(deletion.Note{State: replacement.DeletionNote().State}, deletion.FromSelf)
+		_, err = l.Deletions().Learn(deletion.Note{State: replacement.Deletions().Note().State}, deletion.FromSelf)
 	}
 	if err != nil || l.LocalStart() >= min(replacement.LogStart(), l.HighWatermark()) {
 		return 0, core.Uncommitted, err
@@ -253,12 +253,12 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 	// A log that has diverged is not replaced. Its fetcher truncates it first, and sets the records aside. The leader has already confirmed that a stale
 	// log has not diverged, and compaction may have removed every record of its last epoch from the copy.
 	if end := l.LogEnd(); !stale && end > max(l.LogStart(), replacement.LogStart()) && end <= replacement.LogEnd() &&
-		!core.TailFits(core.Position{LastEpoch: replacement.EpochAt(end - 1)}, l.EpochAt(end-1)) {
+		!core.TailFits(core.Position{LastEpoch: replacement.Epochs().At(end - 1)}, l.Epochs().At(end-1)) {
 		return false, nil
 	}
 	for added := 0; replacement.LogEnd() < l.LogEnd(); {
 		at := follower.PositionOf(replacement)
-		if added > maxTail || !core.TailFits(at, l.EpochAt(at.End-1)) {
+		if added > maxTail || !core.TailFits(at, l.Epochs().At(at.End-1)) {
 			return false, nil
 		}
 		records, err := readChunk(l, at.End)
@@ -266,7 +266,7 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 			return false, err
 		}
 		// The leader can still supply any awaited records that l lacks.
-		if err := follower.AppendCompacted(replacement, l.DeletionNote().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
+		if err := follower.AppendCompacted(replacement, l.Deletions().Note().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
 			return false, err
 		}
 		added += len(records)
@@ -278,8 +278,8 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 // be below the offset of a truncation, because a follower may have to truncate several times.
 func sharedEnd(copied, l *storage.Log, limit kafka.Offset) kafka.Offset {
 	shared := l.LogStart()
-	for _, e := range slices.Concat(copied.Outline().Epochs, l.Outline().Epochs, []kafka.EpochStart{{Start: limit}}) {
-		if e.Start <= limit && core.TailFits(core.Position{LastEpoch: copied.EpochAt(e.Start - 1)}, l.EpochAt(e.Start-1)) {
+	for _, e := range slices.Concat(copied.Epochs().All(), l.Epochs().All(), []kafka.EpochStart{{Start: limit}}) {
+		if e.Start <= limit && core.TailFits(core.Position{LastEpoch: copied.Epochs().At(e.Start - 1)}, l.Epochs().At(e.Start-1)) {
 			shared = max(shared, e.Start)
 		}
 	}

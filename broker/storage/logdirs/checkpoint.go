@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 )
@@ -113,7 +114,7 @@ func (e *logEntry) offset(name string) kafka.Offset {
 		}
 		return kafka.NoOffset
 	}
-	if start := l.LogStart(); start > l.FirstSegmentBase() || l.MayBeTiered() {
+	if start := l.LogStart(); start > l.FirstSegmentBase() || l.Tiering().State() != tier.Local {
 		return start
 	}
 	return kafka.NoOffset

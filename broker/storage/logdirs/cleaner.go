@@ -141,7 +141,7 @@ func (d *Dirs) clean(all context.Context, s selected[storage.DirtyRange], permit
 		}
 		return d.throttle(ctx, n)
 	}
-	l.ExpireLaggingFetches(d.nowMs())
+	l.Deletions().ExpireLaggingFetches(d.nowMs())
 	from := d.o.Clock.Now()
 	before := l.Size()
 	end, replaced, err := l.Compact(ctx, r, d.tuning.Load().Cleaner, throttle, permit.NowMs)

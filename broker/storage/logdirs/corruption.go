@@ -20,7 +20,7 @@ func (d *Dirs) CorruptLogs() []storage.Corruption {
 
 func (e *logEntry) corruption() *storage.Corruption {
 	if l := e.log.Load(); l != nil {
-		if d, err := l.Corruption(), l.Err(); d != nil || err == nil || storage.FaultOf(err) != storage.CorruptionFault {
+		if d, err := l.Corruptions().First(), l.Err(); d != nil || err == nil || storage.FaultOf(err) != storage.CorruptionFault {
 			return d
 		}
 		return storage.CorruptionOf(e.partition, l.Err(), l.LocalStart()) // The corruption took the log offline.

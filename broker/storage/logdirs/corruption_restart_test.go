@@ -48,7 +48,7 @@ func TestCorruptTailAcrossRestarts(t *testing.T) {
 				if err != nil || l.LogEnd() != end {
 					t.Fatalf("log end offset: got %d, %v; want %d", l.LogEnd(), err, end)
 				}
-				if where := l.Corruption(); end == 6 && (where == nil || where.From != 3) {
+				if where := l.Corruptions().First(); end == 6 && (where == nil || where.From != 3) {
 					t.Errorf("got corruption %+v, want it at offset 3", where)
 				}
 				s, err := l.Read(0, 1<<20, end, true)
@@ -92,8 +92,8 @@ func TestOldDamageInTheActiveSegmentIsNotATornWrite(t *testing.T) {
 		}
 		d = mustOpenDirs(t, dirsOptions(t, crashed, "/a"))
 		for p := range partitions {
-			if l := mustGet(t, d, part("t", p)); l.LogEnd() != batches || l.Corruption() == nil {
-				t.Errorf("partition %d: got log end offset %d and corruption %v, want %d and a range to repair", p, l.LogEnd(), l.Corruption(), batches)
+			if l := mustGet(t, d, part("t", p)); l.LogEnd() != batches || l.Corruptions().First() == nil {
+				t.Errorf("partition %d: got log end offset %d and corruption %v, want %d and a range to repair", p, l.LogEnd(), l.Corruptions().First(), batches)
 			}
 		}
 		mustSucceed(t, d.Close(1))

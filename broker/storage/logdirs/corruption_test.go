@@ -57,7 +57,7 @@ func TestCorruptLengthAffectsOnePartition(t *testing.T) {
 			if err := errors.Join(l.Err(), d.dirs[0].offline()); err != nil {
 				t.Error(err)
 			}
-			if where := l.Corruption(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
+			if where := l.Corruptions().First(); where == nil || where.Segment != 0 || where.Position != corruptIndex*size || !strings.HasSuffix(where.File,
 				".log") {
 				t.Errorf("corruption reported at the wrong location: %+v", where)
 			}

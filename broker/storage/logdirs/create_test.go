@@ -280,8 +280,8 @@ func TestAnEpochWithoutRecordsIsNotWritten(t *testing.T) {
 		t.Errorf("after the first records: %s", got)
 	}
 	l.AssignEpochStart(7, l.LogEnd())
-	if got := stored(); got != "[{3 0}]" || l.LatestEpoch() != 7 {
-		t.Errorf("an epoch without records was checkpointed: %s, latest epoch %d", got, l.LatestEpoch())
+	if got := stored(); got != "[{3 0}]" || l.Epochs().Latest() != 7 {
+		t.Errorf("an epoch without records was checkpointed: %s, latest epoch %d", got, l.Epochs().Latest())
 	}
 	appendN(t, l, 1, 2, 10, 7)
 	if got := stored(); got != "[{3 0} {7 2}]" {

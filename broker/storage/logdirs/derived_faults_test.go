@@ -58,7 +58,7 @@ func TestKillDuringTheRepairOfAnOlderSegment(t *testing.T) {
 	x.damage(segmentPath(12), "older")
 	x.open()
 	for i, killed := range x.killsDuring(func() { x.repair(12, intact) }) {
-		if killed.open(); killed.l.Corruption() == nil && !bytes.Equal(killed.read(segmentPath(12)), intact) {
+		if killed.open(); killed.l.Corruptions().First() == nil && !bytes.Equal(killed.read(segmentPath(12)), intact) {
 			t.Fatalf("the older segment is trusted after kill %d", i)
 		}
 	}
@@ -138,7 +138,7 @@ func TestMissingBatchCondemnsOnlyItsOffsets(t *testing.T) {
 	overwriteFile(t, x.mem, segmentPath(12), string(rest))
 	x.remove("index")
 	x.open()
-	if found := x.l.Corruptions(); len(found) != 1 || found[0].From != 15 || found[0].To != 16 {
+	if found := x.l.Corruptions().All(); len(found) != 1 || found[0].From != 15 || found[0].To != 16 {
 		t.Errorf("got %v, want only offset 15", found)
 	}
 }
@@ -150,7 +150,7 @@ func TestShorteningLeavesNoTransactionOpen(t *testing.T) {
 	appendN(t, x.l, 3, 1, 600_000, 5)
 	appendN(t, x.l, 1, 1, 10, 5)
 	x.l.SetHighWatermark(x.l.LogEnd())
-	mustSucceed(t, x.l.Roll(testNow), x.l.AdvanceStartDurably(40))
+	mustSucceed(t, x.l.Roll(testNow), x.l.Deletions().AdvanceDurably(40))
 	_, err := x.l.DeleteOldSegments(testNow)
 	excess, ok := x.l.FindExcess(testNow)
 	if err != nil || !ok {
@@ -162,8 +162,8 @@ func TestShorteningLeavesNoTransactionOpen(t *testing.T) {
 	mustSucceed(t, err)
 	x.stop()
 	x.remove("41" + logfile.Snapshot)
-	if x.open(); len(x.l.OpenTransactions()) > 0 {
-		t.Errorf("got open transactions %v", x.l.OpenTransactions())
+	if x.open(); len(x.l.Producers().Open()) > 0 {
+		t.Errorf("got open transactions %v", x.l.Producers().Open())
 	}
 }
 

@@ -71,7 +71,7 @@ func newLedger(t *testing.T) *ledger {
 		x.produce(7, epoch)
 		x.produce(8, epoch)
 		x.end(8, true, epoch)
-		mustSucceed(t, x.l.AdvanceStartDurably(kafka.Offset(min(epoch, 3))))
+		mustSucceed(t, x.l.Deletions().AdvanceDurably(kafka.Offset(min(epoch, 3))))
 		mustSucceed(t, x.d.setCleaned(x.d.partitions[part("t", 0)], kafka.Offset(epoch)))
 		x.persist()
 	}
@@ -178,7 +178,7 @@ func (x *ledger) observe() string {
 	var b strings.Builder
 	l := x.l
 	l.SetHighWatermark(l.LogEnd())
-	fmt.Fprintln(&b, l.LogStart(), l.LastStable(), l.LogEnd(), l.RecentEpochs(), l.Producers(), l.Corruptions())
+	fmt.Fprintln(&b, l.LogStart(), l.LastStable(), l.LogEnd(), l.Epochs().Recent(), l.Producers().All(), l.Corruptions().All())
 	for at := l.LogStart(); at < l.LogEnd(); at++ {
 		s, aborted, err := l.ReadCommitted(at, 1<<20, min(at+3, l.LastStable()), true)
 		fmt.Fprintln(&b, at, s.Base, s.Len(), aborted, err)
@@ -186,8 +186,8 @@ func (x *ledger) observe() string {
 		found, err := l.OffsetForTimestamp(testNow + 8 + int64(at))
 		fmt.Fprintln(&b, found, err)
 	}
-	for _, s := range l.Layout().Segments {
-		lent, err := l.LendSegment(s.Base)
+	for _, s := range l.Tiering().Layout().Segments {
+		lent, err := l.Tiering().LendSegment(s.Base)
 		if fmt.Fprintln(&b, s.MaxTimestampMs, err); err == nil {
 			fmt.Fprintf(&b, "%x %x %x %x %q\n", lent.OffsetIndex, lent.TimeIndex, lent.TransactionIndex, lent.ProducerSnapshot, lent.LeaderEpochs)
 			lent.Release()
@@ -207,7 +207,7 @@ func (x *ledger) want(when, want string) {
 }
 
 func (x *ledger) scrub() (err error) {
-	for _, s := range x.l.Layout().Segments {
+	for _, s := range x.l.Tiering().Layout().Segments {
 		err = errors.Join(err, x.l.CheckDerived(s.Base))
 	}
 	return errors.Join(err, x.d.CheckFiles())
@@ -394,7 +394,7 @@ func TestOlderCheckpointsDoNotApplyToANamesake(t *testing.T) {
 
 // repair repairs a segment from the content of an intact copy.
 func (x *ledger) repair(base kafka.Offset, intact []byte) {
-	r, err := x.l.BeginRepair(x.t.Context(), base, testNow)
+	r, err := x.l.Corruptions().BeginRepair(x.t.Context(), base, testNow)
 	mustSucceed(x.t, err)
 	defer r.Close()
 	for _, p := range r.Patches {
@@ -425,8 +425,8 @@ func TestRebuildWaitsForTheRepairOfItsBatches(t *testing.T) {
 	x.remove("24"+logfile.TxnIndex, "24"+logfile.Snapshot)
 	storagetest.Overwrite(t, x.mem, path, 50, 9) // the producer ID
 	x.open()
-	if aborted, err := x.l.AbortedTransactions(24, 36); err == nil || x.l.Corruption() == nil || x.scrub() == nil {
-		t.Fatalf("derived %v, %v from a corrupt batch; corruption: %v", aborted, err, x.l.Corruption())
+	if aborted, err := x.l.AbortedTransactions(24, 36); err == nil || x.l.Corruptions().First() == nil || x.scrub() == nil {
+		t.Fatalf("derived %v, %v from a corrupt batch; corruption: %v", aborted, err, x.l.Corruptions().First())
 	}
 	x.repair(12, intact)
 	x.want("after the repair", want)
@@ -459,7 +459,7 @@ func TestOlderSegmentIsRepaired(t *testing.T) {
 				x.stop() // The evidence must survive a restart.
 				x.open()
 			}
-			if found := x.l.Corruptions(); len(found) != 1 || found[0].From != c.from || found[0].To != 24 {
+			if found := x.l.Corruptions().All(); len(found) != 1 || found[0].From != c.from || found[0].To != 24 {
 				t.Fatalf("got %v, want offsets %d to 24", found, c.from)
 			}
 			x.repair(12, intact)
@@ -481,7 +481,7 @@ func TestOlderManifestIsNoEvidence(t *testing.T) {
 			overwriteFile(t, x.mem, path, string(old))
 		}
 	}
-	if x.open(); x.scrub() != nil || x.l.Corruption() != nil {
+	if x.open(); x.scrub() != nil || x.l.Corruptions().First() != nil {
 		t.Errorf("false alarm: %s", &x.logged)
 	}
 }

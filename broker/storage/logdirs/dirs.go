@@ -7,7 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -197,12 +196,13 @@ type logEntry struct {
 	future    bool                        // in Dirs.futures instead of Dirs.partitions
 	log       atomic.Pointer[storage.Log] // nil until first use
 
-	mu                 sync.Mutex
-	name               string // name of the partition directory within parent
-	err                error  // why the log failed to open; retryMs and backoffMs schedule the retry
-	retryMs, backoffMs int64
-	gone               bool // deleted, stray or moved
-	incomplete         bool // becomes a stray because it has lost records
+	mu          sync.Mutex
+	name        string // name of the partition directory within parent
+	err         error  // why the log failed to open; retryMs is the time of the next attempt
+	retryMs     int64
+	failedOpens int
+	gone        bool // deleted, stray or moved
+	incomplete  bool // becomes a stray because it has lost records
 
 	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
@@ -434,31 +434,8 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	if l.Loss() != nil && l.LogEnd() < e.recovery { // A concurrent periodic checkpoint may have restored the old recovery point.
 		d.probe(e.parent)
 	}
-	l.SetProducerExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have run concurrently.
+	l.Producers().SetExpiration(d.tuning.Load().ProducerExpirationMs) // Tune may have run concurrently.
 	return l, nil
-}
-
-// logOptions returns the options for the log of e.
-func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
-	o := storage.Options{
-		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
-		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean, ConfirmUntiered: d.untieredCheck(e.partition.Topic),
-		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, WantsFlush: d.noteUnflushed, FlushedByTime: func() { d.flushes.Store(true) }, NeedsRepair: d.MarkRepairNeeded,
-		Failed:             func(l *storage.Log, cause error) { d.logFailed(e, l, cause) },
-		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error { return d.lowerRecoveryPoint(e, to) },
-		SyncParent:         func() error { return e.parent.sync(d.o.FS) },
-		NeedsRetention:     func() { d.retentionDue.Store(true) },
-		Disk:               e.parent.disk, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
-	}
-	if id := e.partition.Partition; d.o.ProducerReset != nil {
-		o.ProducerReset = func() kafka.ProducerReset { return d.o.ProducerReset(topic, id) }
-		o.EverMirrored = func() bool { return d.o.EverMirrored(topic, id) }
-	}
-	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
-		o.WAL = e.parent.wal
-	}
-	return d.watchLoss(e, o)
 }
 
 // wallMs returns the wall-clock time, which determines the age of records and is stored in files.

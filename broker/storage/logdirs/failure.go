@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/aging"
+	"kvorum/internal/backoff"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
@@ -170,7 +172,7 @@ func (d *Dirs) reopen(e *logEntry, old *storage.Log) (*storage.Log, error) {
 		return nil, err
 	}
 	l.SetConfig(old.Config())
-	l.InheritProducers(old)
+	l.Succeed(old)
 	d.clearPending(old)
 	d.o.Logger.Info("log is back online", "partition", e.partition.String(), "end", int64(l.LogEnd()))
 	return l, nil
@@ -189,18 +191,19 @@ func (d *Dirs) replace(e *logEntry, old *storage.Log) (*storage.Log, error) {
 	return l, nil
 }
 
-// firstRetryMs and lastRetryMs bound the backoff for a log that failed to open. The cause may be temporary, such as a system limit or a missing file
+// firstRetry and lastRetry bound the backoff for a log that failed to open. The cause may be temporary, such as a system limit or a missing file
 // that the operator restores. Logs in a failed directory are not retried.
-const firstRetryMs, lastRetryMs = 1_000, 60_000
+const firstRetry, lastRetry = time.Second, time.Minute
 
 // recordOpenFailure records that the log of e failed to open and schedules a retry. e.mu must be held.
 func (d *Dirs) recordOpenFailure(e *logEntry, err error) {
 	e.err = err
 	d.openFailed.Store(true)
 	d.MarkRepairNeeded()
-	e.backoffMs = min(max(2*e.backoffMs, firstRetryMs), aging.ScaleMs(lastRetryMs))
-	e.retryMs = d.nowMs() + e.backoffMs
-	d.o.Logger.Error("cannot open log, will retry", "partition", e.partition.String(), "after_ms", e.backoffMs, "error", err)
+	e.failedOpens++
+	afterMs := backoff.Schedule{Initial: firstRetry, Max: aging.Scale(lastRetry)}.Delay(e.failedOpens).Milliseconds()
+	e.retryMs = d.nowMs() + afterMs
+	d.o.Logger.Error("cannot open log, will retry", "partition", e.partition.String(), "after_ms", afterMs, "error", err)
 	d.probe(e.parent)
 }
 
@@ -237,7 +240,7 @@ func (d *Dirs) retry(e *logEntry) *storage.Log {
 		d.recordOpenFailure(e, err)
 		return nil
 	}
-	e.err, e.backoffMs = nil, 0
+	e.err, e.failedOpens = nil, 0
 	d.o.Logger.Info("log is back online", "partition", e.partition.String(), "end", int64(l.LogEnd()))
 	return l
 }

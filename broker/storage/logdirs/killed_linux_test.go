@@ -228,7 +228,7 @@ func TestKilledRecoveryOfARewrite(t *testing.T) {
 					if c.mayBeCorrupt {
 						return
 					}
-					if corrupt := l.Corruptions(); len(corrupt) > 0 {
+					if corrupt := l.Corruptions().All(); len(corrupt) > 0 {
 						t.Errorf("killed after %d calls: the log is corrupt: %+v", h.calls, corrupt)
 					}
 					found, err := readRecords(l)

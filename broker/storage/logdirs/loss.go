@@ -117,21 +117,6 @@ func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inven
 	return e, ok && (e.topic == topic || e.topic.IsZero())
 }
 
-// watchLoss adds loss detection to the options of a log.
-func (d *Dirs) watchLoss(e *logEntry, o storage.Options) storage.Options {
-	switch {
-	case d.o.Lost == nil:
-	case e.future: // The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
-		o.Lost = func(storage.Loss) {}
-	default:
-		_, o.HadSegments = e.parent.listed(e.partition, o.TopicID)
-		o.HighWatermark, o.NoLostWrites = e.high, e.killed && e.parent.noLostWrites
-		o.Lost = func(loss storage.Loss) { d.o.Lost(e.partition, loss) }
-		o.FirstSegment = func(l *storage.Log) { d.addToInventory(e.parent, l) }
-	}
-	return o
-}
-
 // addToInventory adds a log that has a segment file to the inventory.
 func (d *Dirs) addToInventory(dir *directory, l *storage.Log) {
 	d.inventoryWritten(dir, dir.inventory.add(l.Partition(), inventoryEntry{l.TopicID(), d.metadataChangedNs(l)}))

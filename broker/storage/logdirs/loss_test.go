@@ -141,7 +141,7 @@ func TestShortSegmentsAfterAKill(t *testing.T) {
 				w.start()
 				l := w.log()
 				intact := l.LogEnd()
-				if first := l.Corruption(); first != nil {
+				if first := l.Corruptions().First(); first != nil {
 					intact = first.From
 				}
 				if len(w.losses) != 0 || l.LogEnd() != c.end || intact != c.intactEnd {
@@ -171,8 +171,8 @@ func TestAKillDoesNotHideAnEarlierPowerLoss(t *testing.T) {
 		storagetest.Overwrite(t, vfs.Default, w.segment(30), 0, make([]byte, 40)...)
 		w.start()
 		w.AssumeNoLostWrites()
-		if l := w.log(); l.LogEnd() != end || (l.Corruption() != nil) != recovered {
-			t.Errorf("recovered %t: got log end offset %d and corruption %v", recovered, l.LogEnd(), l.Corruption())
+		if l := w.log(); l.LogEnd() != end || (l.Corruptions().First() != nil) != recovered {
+			t.Errorf("recovered %t: got log end offset %d and corruption %v", recovered, l.LogEnd(), l.Corruptions().First())
 		}
 	}
 }
@@ -207,8 +207,8 @@ func TestALogShorterThanItsCheckpointsIsALoss(t *testing.T) {
 			w.stop(clean)
 			w.truncateBy(30, bytes)
 			w.start()
-			if l := w.log(); l.LogEnd() != 38 || l.Corruption() != nil || len(w.losses) != 1 || !strings.Contains(w.losses[0].Reason, "offset 40") {
-				t.Errorf("%d bytes, clean %t: log end %d, corruption %v, losses %v", bytes, clean, l.LogEnd(), l.Corruption(), w.losses)
+			if l := w.log(); l.LogEnd() != 38 || l.Corruptions().First() != nil || len(w.losses) != 1 || !strings.Contains(w.losses[0].Reason, "offset 40") {
+				t.Errorf("%d bytes, clean %t: log end %d, corruption %v, losses %v", bytes, clean, l.LogEnd(), l.Corruptions().First(), w.losses)
 			}
 			if points, err := checkpoint.ReadOffsets(vfs.Default, filepath.Join(w.root, checkpoint.RecoveryPoint)); points[watchedPartition] != 38 {
 				t.Errorf("the recovery point was not lowered: %v, %v", points, err)
@@ -225,8 +225,8 @@ func TestACorruptBatchLengthIsNotTruncated(t *testing.T) {
 	data[9] = 1
 	w.must(os.WriteFile(w.segment(30), data, 0o644))
 	w.start()
-	if l := w.log(); l.LogEnd() != 40 || l.Corruption() == nil || len(w.losses) != 0 {
-		t.Errorf("log end %d, corruption %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Corruption(), w.losses)
+	if l := w.log(); l.LogEnd() != 40 || l.Corruptions().First() == nil || len(w.losses) != 0 {
+		t.Errorf("log end %d, corruption %v, losses %v; want a corrupt log of full length", l.LogEnd(), l.Corruptions().First(), w.losses)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestTheBrokersOwnChangesAreNoLoss(t *testing.T) {
 	for name, change := range map[string]func(*watched, *storage.Log){
 		"nothing": func(*watched, *storage.Log) {},
 		"retention": func(w *watched, l *storage.Log) {
-			_, err := l.DeleteRecordsTo(25)
+			_, err := l.Deletions().DeleteRecordsTo(25)
 			w.must(err)
 			w.must(removeOld(l))
 		},

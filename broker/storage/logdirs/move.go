@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -216,7 +217,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 			return l, fmt.Errorf("finish the move of %s: %w", p, err)
 		}
 	}
-	if copied := f.log.Load(); l != nil && copied != nil && e.parent != f.parent && l.MayBeTiered() && copied.LogStart() > l.LogStart() {
+	if copied := f.log.Load(); l != nil && copied != nil && e.parent != f.parent && l.Tiering().State() != tier.Local && copied.LogStart() > l.LogStart() {
 		return l, fmt.Errorf("finish the move of %s: the future log starts at offset %d, which would delete the remote records from offset %d",
 			p, copied.LogStart(), l.LogStart())
 	}
@@ -251,7 +252,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 	}
 	if l != nil {
 		opened.SetHighWatermark(e.high)
-		opened.InheritProducers(l)
+		opened.Succeed(l)
 	}
 	return opened, nil
 }
@@ -269,7 +270,7 @@ func (d *Dirs) completeFuture(f *logEntry) error {
 		return err
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
-	f.hasStart = l.MayBeTiered()
+	f.hasStart = l.Tiering().State() != tier.Local
 	d.clearPending(l)
 	f.log.Store(nil)
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart} {
@@ -363,7 +364,7 @@ func (d *Dirs) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 		return nil
 	}
 	l.SetHighWatermark(e.high)
-	l.InheritProducers(old)
+	l.Succeed(old)
 	return l
 }
 

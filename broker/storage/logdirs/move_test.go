@@ -80,7 +80,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	disk.Images, disk.At = nil, nil
 	l := mustGet(t, d, p)
 	l.SetHighWatermark(11)
-	if _, err := l.DeleteRecordsTo(4); err != nil {
+	if _, err := l.Deletions().DeleteRecordsTo(4); err != nil {
 		t.Fatal(err)
 	}
 	moved, err := d.FinishMove(p)
@@ -182,7 +182,7 @@ func TestMoveSurvivesRestart(t *testing.T) {
 	if at, ok := d.FutureIn(p); !ok || at.ID != dirB {
 		t.Fatal(at, ok)
 	}
-	if got := mustFuture(t, d, p); got.LogEnd() != 18 || got.LatestEpoch() != 2 || !bytes.Equal(storagetest.ReadAll(t, got, 1<<20), data) {
+	if got := mustFuture(t, d, p); got.LogEnd() != 18 || got.Epochs().Latest() != 2 || !bytes.Equal(storagetest.ReadAll(t, got, 1<<20), data) {
 		t.Fatal("future log changed across the restart", got.LogEnd())
 	}
 	if adopted, err := d.Adopt(p, topicA, dirB); adopted || err != nil {
@@ -282,7 +282,7 @@ func TestPreferredDirectories(t *testing.T) {
 func TestMoveKeepsGuards(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"))
 	p, _ := moving(t, d)
-	guard, err := mustGet(t, d, p).Guard(producer.GuardRequest{Producer: 70}, testNow)
+	guard, err := mustGet(t, d, p).Producers().Guard(producer.GuardRequest{Producer: 70}, testNow)
 	if err != nil {
 		t.Fatal(err)
 	}

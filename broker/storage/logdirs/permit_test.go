@@ -86,8 +86,8 @@ func (x *outage) after(t *testing.T, delay time.Duration, start, proven kafka.Of
 		kinds = append(kinds, p.Kind)
 	}
 	l, n := x.expired, len(keyedOffsets(t, x.dirty))
-	if l.LogStart() != start || l.ProvenStart() != proven || n != dirtyRecords || !slices.Equal(kinds, problems) {
-		t.Fatalf("got start %d, proven to %d, %d records in the compacted log, and the problems %v", l.LogStart(), l.ProvenStart(), n, kinds)
+	if l.LogStart() != start || l.Deletions().ProvenStart() != proven || n != dirtyRecords || !slices.Equal(kinds, problems) {
+		t.Fatalf("got start %d, proven to %d, %d records in the compacted log, and the problems %v", l.LogStart(), l.Deletions().ProvenStart(), n, kinds)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestFutureTimestampIsReportedWhileItBlocksRetention(t *testing.T) {
 		x.up.Store(true)
 		write := func(lead time.Duration) {
 			l, nowMs := x.expired, time.Now().UnixMilli()
-			marker := batch.AppendEndTxn(nil, l.LogEnd(), l.LatestEpoch(), nowMs+lead.Milliseconds(), batch.EndTxn{ProducerID: 1})
+			marker := batch.AppendEndTxn(nil, l.LogEnd(), l.Epochs().Latest(), nowMs+lead.Milliseconds(), batch.EndTxn{ProducerID: 1})
 			if _, err := l.AppendFollower(marker, nowMs); err != nil {
 				t.Fatal(err)
 			}

@@ -85,8 +85,8 @@ func (p *modelPartition) check(l *storage.Log) error {
 		case !exists && p.superseded(at):
 		case got != want:
 			return fmt.Errorf("offset %d has %.20q of epoch %d, want %.20q of epoch %d", at, got.value, got.epoch, want.value, want.epoch)
-		case l.EpochAt(at) != want.epoch:
-			return fmt.Errorf("the leader epoch of offset %d is %d, want %d", at, l.EpochAt(at), want.epoch)
+		case l.Epochs().At(at) != want.epoch:
+			return fmt.Errorf("the leader epoch of offset %d is %d, want %d", at, l.Epochs().At(at), want.epoch)
 		}
 	}
 	return nil

@@ -45,8 +45,8 @@ func TestProducersExpireOnlyAsConfirmed(t *testing.T) {
 				t.Fatal(err)
 			}
 			appendKeyed(t, l, 5, "k", writtenMs)
-			if d.expireProducers(t.Context()); len(l.Producers()) != c.producers {
-				t.Errorf("got %d producers, want %d", len(l.Producers()), c.producers)
+			if d.expireProducers(t.Context()); len(l.Producers().All()) != c.producers {
+				t.Errorf("got %d producers, want %d", len(l.Producers().All()), c.producers)
 			}
 			if err := d.Close(1); err != nil {
 				t.Fatal(err)

@@ -188,7 +188,7 @@ func (d *Dirs) addRetained(k *retainedEntry) {
 // closeRetained closes an open log and records its state in k. It reports whether the log has a directory.
 func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
 	_ = l.CreateDir() // An empty log may have no directory yet. logFailed handles a failure.
-	for _, p := range l.Producers() {
+	for _, p := range l.Producers().All() {
 		if p.TransactionFirst != kafka.NoOffset {
 			k.Transactions++
 		}

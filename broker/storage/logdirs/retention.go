@@ -137,7 +137,7 @@ func (d *Dirs) expireProducers(ctx context.Context) {
 	for _, e := range d.listAll(nil) {
 		if l := e.log.Load(); l != nil {
 			permit, _ := permitFor(e.parent)
-			expired := l.ExpireProducers(permit.NowMs)
+			expired := l.Producers().Expire(permit.NowMs)
 			periodic.ProducerExpiry.DoneIf(expired > 0)
 		}
 	}
@@ -152,14 +152,14 @@ func (d *Dirs) scheduleFileDeletes(parent *directory, paths []string, delayMs in
 	}
 }
 
-// DeleteRecords durably advances the log start offset of a partition (see Log.DeleteRecordsTo). It writes the log start offset checkpoint before it
+// DeleteRecords durably advances the log start offset of a partition (see storage.Deletions). It writes the log start offset checkpoint before it
 // returns, so that deleted records cannot reappear.
 func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Offset, error) {
 	l, err := d.Get(p)
 	if err != nil {
 		return 0, err
 	}
-	start, err := l.DeleteRecordsTo(to)
+	start, err := l.Deletions().DeleteRecordsTo(to)
 	if err != nil {
 		return start, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/setaside"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
@@ -177,7 +178,7 @@ func (d *Dirs) inspect(s *strayEntry) {
 	d.mu.RLock()
 	a := d.description(s)
 	d.mu.RUnlock()
-	err := storage.InspectStray(d.o.FS, &a)
+	err := setaside.InspectStray(d.o.FS, &a)
 	if err != nil && s.failure == nil {
 		d.o.Logger.Warn("cannot read stray log", "path", a.Path, "error", err)
 	}
@@ -218,21 +219,21 @@ func (d *Dirs) forgetStray(s *strayEntry) {
 	}
 }
 
-// ReadStray returns a part of a stray's record batches. See storage.ReadStray. A read at the end fails if the stray has lost batches.
+// ReadStray returns a part of a stray's record batches. See setaside.ReadStray. A read at the end fails if the stray has lost batches.
 func (d *Dirs) ReadStray(a storage.SetAside, position, maxBytes int64) ([]byte, error) {
 	if position < 0 {
 		return nil, fmt.Errorf("position %d is outside %s", position, a.Path)
 	}
-	data, err := storage.ReadStray(d.o.FS, a.Path, position, maxBytes)
+	data, err := setaside.ReadStray(d.o.FS, a.Path, position, maxBytes)
 	if err == nil && len(data) == 0 {
 		err = storage.CheckStraySegments(d.o.FS, a.Path)
 	}
 	return data, err
 }
 
-// MeasureStrayPrefix describes the records that a stray has below an offset. See storage.MeasureStrayPrefix.
+// MeasureStrayPrefix describes the records that a stray has below an offset. See setaside.MeasureStrayPrefix.
 func (d *Dirs) MeasureStrayPrefix(a storage.SetAside, end kafka.Offset) (deletion.StrayPrefix, error) {
-	return storage.MeasureStrayPrefix(d.o.FS, a.Path, end)
+	return setaside.MeasureStrayPrefix(d.o.FS, a.Path, end)
 }
 
 // updateStray durably changes the description of an inspected stray.

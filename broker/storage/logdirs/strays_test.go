@@ -27,7 +27,7 @@ func mustStray(t *testing.T, d *Dirs, p kafka.TopicPartition) []byte {
 	l := mustCreate(t, d, p)
 	written := appendN(t, l, 100, 1, 100, 3)
 	l.SetHighWatermark(90)
-	_, err := l.DeleteRecordsTo(10)
+	_, err := l.Deletions().DeleteRecordsTo(10)
 	mustSucceed(t, err, d.Stray(p))
 	return written
 }

@@ -7,26 +7,12 @@ import (
 	"slices"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
 )
-
-// untieredCheck returns storage.Options.ConfirmUntiered for the logs of a topic. It reads the config again, because a log that is being recovered or has
-// no owner yet still has the config with which it was opened.
-func (d *Dirs) untieredCheck(topic string) func() bool {
-	if d.o.ConfigCurrent == nil {
-		return nil
-	}
-	return func() bool {
-		if !d.o.ConfigCurrent() {
-			return false
-		}
-		c := d.o.Config(topic)
-		return !c.Tiered && !c.TieringUnavailable
-	}
-}
 
 // reconcileTiering waits until the configs are up to date, and then applies them to the logs whose topics stopped being tiered while the broker was down.
 func (d *Dirs) reconcileTiering(ctx context.Context) {
@@ -40,8 +26,8 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 			return
 		}
 		for _, e := range d.listAll(nil) {
-			if l := e.log.Load(); l != nil && l.MayBeTiered() {
-				l.ReconcileTiering()
+			if l := e.log.Load(); l != nil && l.Tiering().State() != tier.Local {
+				l.Tiering().Reconcile()
 			}
 		}
 		done()
@@ -51,10 +37,10 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 // TieringProblems reports the replicas that lack their earliest records because their topic is no longer tiered. It also works on a broker without
 // tiered storage.
 func (d *Dirs) TieringProblems() (all []problem.Problem) {
-	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.LacksPrefix() }) {
+	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return l != nil && l.Tiering().State().LacksPrefix() }) {
 		switch l := e.log.Load(); {
 		case l == nil:
-		case l.HasUnreadablePrefix():
+		case l.Tiering().State() == tier.Stranded:
 			all = append(all, notTieredProblem(e.partition))
 		default:
 			all = append(all, incompleteReplicaProblem(e.partition, l.LocalStart()))
@@ -113,10 +99,13 @@ func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
 		log *storage.Log
 	}
 	var all []candidate
-	for _, e := range d.list(func(e *logEntry) bool { l := e.log.Load(); return e.parent.disk == disk && l != nil && l.MayBeTiered() }) {
+	for _, e := range d.list(func(e *logEntry) bool {
+		l := e.log.Load()
+		return e.parent.disk == disk && l != nil && l.Tiering().State() != tier.Local
+	}) {
 		if l := e.log.Load(); l != nil {
 			var writtenMs int64
-			for _, s := range l.Evictable() {
+			for _, s := range l.Tiering().Evictable() {
 				writtenMs = max(writtenMs, s.WrittenMs) // The segments of one log must remain in order.
 				s.WrittenMs = writtenMs
 				all = append(all, candidate{s, l})
@@ -128,12 +117,12 @@ func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(a.WrittenMs, b.WrittenMs) })
 	for missing := copiedShortfall(disk.Refresh()); missing > 0 && len(all) > 0; all = all[1:] {
-		all[0].log.Evict(all[0].End)
+		all[0].log.Tiering().Evict(all[0].End)
 		missing -= all[0].Size
 	}
 }
 
-// DeleteVerified deletes the selected segments of a log whose remote copies the caller has just verified (see storage.Log.DeleteVerified). On a disk that
+// DeleteVerified deletes the selected segments of a log whose remote copies the caller has just verified (see storage.Tiering). On a disk that
 // is nearly full, it ignores file.delete.delay.ms.
 func (d *Dirs) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
 	d.mu.Lock()
@@ -143,7 +132,7 @@ func (d *Dirs) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified k
 		return // The log has been moved or removed.
 	}
 	full := e.parent.needsEviction()
-	paths, err := l.DeleteVerified(verified, d.wallMs(), full)
+	paths, err := l.Tiering().DeleteVerified(verified, d.wallMs(), full)
 	if len(paths) == 0 || err != nil && l.Err() != nil {
 		return // logFailed handles an error.
 	}

@@ -44,7 +44,7 @@ func createCopied(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 		appendN(t, l, 4, 1, 3000, epoch+1)
 	}
 	l.SetHighWatermark(12)
-	l.SetCopiedEnd(8, 1)
+	l.Tiering().SetCopiedEnd(8, 1)
 	mustSucceed(t, l.Flush())
 	return l
 }
@@ -53,8 +53,8 @@ func createCopied(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 func createTail(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 	t.Helper()
 	l := createCopied(t, d, p)
-	l.Evict(4)
-	_, err := l.DeleteVerified(kafka.EpochOffset{Epoch: 0, Offset: 4}, testNow, true)
+	l.Tiering().Evict(4)
+	_, err := l.Tiering().DeleteVerified(kafka.EpochOffset{Epoch: 0, Offset: 4}, testNow, true)
 	mustSucceed(t, err)
 	return l
 }
@@ -62,8 +62,8 @@ func createTail(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 // wantTail verifies that a log of createTail still knows its remote records.
 func wantTail(t *testing.T, l *storage.Log) {
 	t.Helper()
-	if l.LogStart() != 0 || l.LogEnd() != 12 || l.EpochAt(0) != 0 || len(l.Producers()) != 1 {
-		t.Fatalf("got offsets %d to %d, first epoch %d and producers %+v", l.LogStart(), l.LogEnd(), l.EpochAt(0), l.Producers())
+	if l.LogStart() != 0 || l.LogEnd() != 12 || l.Epochs().At(0) != 0 || len(l.Producers().All()) != 1 {
+		t.Fatalf("got offsets %d to %d, first epoch %d and producers %+v", l.LogStart(), l.LogEnd(), l.Epochs().At(0), l.Producers().All())
 	}
 }
 
@@ -96,8 +96,8 @@ func TestMoveRetainsTieredLogStart(t *testing.T) {
 	moved, err := d.FinishMove(p)
 	mustSucceed(t, err)
 	wantTail(t, moved)
-	if moved.LocalStart() != 4 || moved.CopiedEnd() != 8 {
-		t.Errorf("got local start %d and copied end %d, want 4 and 8", moved.LocalStart(), moved.CopiedEnd())
+	if moved.LocalStart() != 4 || moved.Tiering().CopiedEnd() != 8 {
+		t.Errorf("got local start %d and copied end %d, want 4 and 8", moved.LocalStart(), moved.Tiering().CopiedEnd())
 	}
 	disk.TakeImages("after the move")
 	for _, image := range disk.Images {
@@ -150,13 +150,13 @@ func TestLogOpenedUnderOldImage(t *testing.T) {
 			l := mustGet(t, d, p)
 			l.ConfirmTopic()
 			time.Sleep(time.Minute)
-			if wantTail(t, l); l.LacksPrefix() {
+			if wantTail(t, l); l.Tiering().State().LacksPrefix() {
 				t.Error("the old image decided that the log is not tiered")
 			}
 			current.Store(true)
 			time.Sleep(2 * o.Times.Probe)
-			if l.LacksPrefix() != want || !d.MayNeedRepair() {
-				t.Errorf("remote.storage.enable=%s: got LacksPrefix %t and MayNeedRepair %t", latest, l.LacksPrefix(), d.MayNeedRepair())
+			if l.Tiering().State().LacksPrefix() != want || !d.MayNeedRepair() {
+				t.Errorf("remote.storage.enable=%s: got LacksPrefix %t and MayNeedRepair %t", latest, l.Tiering().State().LacksPrefix(), d.MayNeedRepair())
 			}
 			stop()
 			mustSucceed(t, d.Close(1))
@@ -188,7 +188,7 @@ func TestUntieredTopicIsReported(t *testing.T) {
 			if got := d.TieringProblems(); len(got) != 1 || got[0].Kind != problem.RemoteReplicaIncomplete {
 				t.Errorf("got problems %+v before the log start offset was raised", got)
 			}
-			mustSucceed(t, l.AdvanceStartDurably(wantStart))
+			mustSucceed(t, l.Deletions().AdvanceDurably(wantStart))
 		}
 		if got := d.TieringProblems(); len(got) > 0 || l.LogStart() != wantStart {
 			t.Errorf("remote.storage.enable=%s: got log start offset %d and problems %+v", enable, l.LogStart(), got)

@@ -15,7 +15,7 @@ func (d *Dirs) Tune(t Tuning) {
 	if was.ProducerExpirationMs != t.ProducerExpirationMs {
 		for _, e := range d.listAll(nil) { // openLog applies the setting to a log that is being opened.
 			if l := e.log.Load(); l != nil {
-				l.SetProducerExpiration(t.ProducerExpirationMs)
+				l.Producers().SetExpiration(t.ProducerExpirationMs)
 			}
 		}
 	}

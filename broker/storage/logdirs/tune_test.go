@@ -50,7 +50,7 @@ func TestChangedSettingsReachOpenLogs(t *testing.T) {
 		if at := cleaned(); at != 21 {
 			t.Fatalf("compacted to %d with two threads, want 21", at)
 		}
-		if n := l.ExpireProducers(time.Now().UnixMilli()); n != 1 {
+		if n := l.Producers().Expire(time.Now().UnixMilli()); n != 1 {
 			t.Errorf("got %d expired producers, want the one that was idle for more than 77 ms", n)
 		}
 		tuned.Cleaner.Threads = 0
@@ -85,7 +85,7 @@ func TestProducersExpire(t *testing.T) {
 		}{{time.Minute, 1}, {59 * time.Second, 1}, {2 * time.Second, 0}} {
 			time.Sleep(x.after)
 			synctest.Wait()
-			if n := len(l.Producers()); n != x.know {
+			if n := len(l.Producers().All()); n != x.know {
 				t.Errorf("after another %v: got %d producers, want %d", x.after, n, x.know)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/internal/aging"
+	"kvorum/internal/backoff"
 )
 
 const (
@@ -17,11 +18,11 @@ const (
 // uncleanable is the state of a log whose compaction failed for a reason other than a lack of disk space or file descriptors
 // (LogCleanerManager.markPartitionUncleanable). Apache Kafka does not retry such a log until the next restart.
 type uncleanable struct {
-	files storage.SegmentSet // the inactive segments at the time of the failure
-	cause string             // the last error that was logged
-	again time.Time          // time of the next retry, unless the segments change earlier
-	pause time.Duration
-	bytes int64 // dirty bytes
+	files    storage.SegmentSet // the inactive segments at the time of the failure
+	cause    string             // the last error that was logged
+	again    time.Time          // time of the next retry, unless the segments change earlier
+	failures int
+	bytes    int64 // dirty bytes
 }
 
 // markUncleanable records that the compaction of a log failed. It logs the error unless it is the same as the previous one.
@@ -30,11 +31,12 @@ func (d *Dirs) markUncleanable(l *storage.Log, bytes int64, err error) {
 	defer d.mu.Unlock()
 	u := d.cleaner.failed[l]
 	if u == nil {
-		u = &uncleanable{pause: aging.Scale(minUncleanableBackoff) / 2}
+		u = new(uncleanable)
 		d.cleaner.failed[l] = u
 	}
-	u.pause = min(2*u.pause, aging.Scale(maxUncleanableBackoff))
-	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, d.o.Clock.Now().Add(u.pause)
+	u.failures++
+	pause := backoff.Schedule{Initial: aging.Scale(minUncleanableBackoff), Max: aging.Scale(maxUncleanableBackoff)}.Delay(u.failures)
+	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, d.o.Clock.Now().Add(pause)
 	if cause := err.Error(); cause != u.cause {
 		u.cause = cause
 		d.o.Logger.Error("cannot compact log, will retry periodically and when its segments change",

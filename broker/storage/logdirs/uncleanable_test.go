@@ -27,7 +27,7 @@ func TestUncleanable(t *testing.T) {
 	}{
 		"file restored": {func(t testing.TB, l *storage.Log, restore func()) {
 			restore()
-			r, err := l.BeginRepair(t.Context(), 0, testNow)
+			r, err := l.Corruptions().BeginRepair(t.Context(), 0, testNow)
 			if err == nil {
 				defer r.Close()
 				err = r.Commit(t.Context(), 0, testNow)

@@ -386,7 +386,7 @@ func extend(t *testing.T, dirs *logdirs.Dirs) {
 			for k := range 3 {
 				b.Add(now, fmt.Appendf(nil, "k%d", (i+k)%40), fmt.Appendf(nil, "ours-%d-%s", i, strings.Repeat("y", 2000)))
 			}
-			if _, err := l.AppendLeader(b.AppendTo(nil, 0, 0), l.LatestEpoch(), storage.AppendOptions{NowMs: now}); err != nil {
+			if _, err := l.AppendLeader(b.AppendTo(nil, 0, 0), l.Epochs().Latest(), storage.AppendOptions{NowMs: now}); err != nil {
 				t.Fatal(err)
 			}
 		}

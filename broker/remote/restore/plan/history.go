@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/core"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -100,7 +101,7 @@ func (h History) restore(id core.Partition, logStart kafka.Offset) Partition {
 		entries = append(entries, e.Start)
 	}
 	slices.Sort(entries)
-	log := core.Log{Start: logStart, LastStable: end, End: end, Epochs: h.Epochs}
+	log := core.Log{Layout: tier.Layout{Start: logStart, LastStable: end, End: end, Epochs: h.Epochs}}
 	// Producers choose the timestamps, so one may be later than the upload.
 	p := Partition{RecoveryPoint: RecoveryPoint{End: end, TimeMs: min(h.Tip.MaxTimestampMs, h.Tip.EventMs), OpenTransactions: h.OpenTransactions}}
 	p.Tip, p.CatalogBytes = CatalogRecords(id, h.Tip)[0].Append(nil), catalog.MemoryBytes()

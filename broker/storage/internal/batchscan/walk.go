@@ -16,8 +16,8 @@ const NoEnd = kafka.Offset(math.MaxInt64)
 
 // Epochs is the leader epoch history of a log.
 type Epochs interface {
-	EpochAt(kafka.Offset) kafka.LeaderEpoch
-	LatestEpoch() kafka.LeaderEpoch
+	At(kafka.Offset) kafka.LeaderEpoch
+	Latest() kafka.LeaderEpoch
 }
 
 // Segment is a segment file, and what its log knows about the batches in it.
@@ -99,7 +99,7 @@ func (w *Walker) next(limit int64) (Header, batch.View, error) {
 	case h.Last >= w.End:
 		err = BeyondEnd(w.Path, h, w.End)
 	case h.Epoch != w.epoch && w.hasWrongEpoch(h):
-		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, expected %d", h.Epoch, w.Epochs.EpochAt(h.Base))
+		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, expected %d", h.Epoch, w.Epochs.At(h.Base))
 	case h.Size > maxBuffered:
 		err = s.CheckCRC(h)
 	}
@@ -128,13 +128,13 @@ func (w *Walker) hasWrongEpoch(h Header) bool {
 	if w.Epochs == nil || h.Epoch == kafka.NoEpoch {
 		return false
 	}
-	known := w.Epochs.EpochAt(h.Base)
+	known := w.Epochs.At(h.Base)
 	if known == h.Epoch || known == kafka.NoEpoch {
 		return false
 	}
-	highest := w.Epochs.LatestEpoch()
+	highest := w.Epochs.Latest()
 	if next, ok := w.scan.peek(h.End(), w.Size); ok {
-		if highest = next.Epoch; highest != w.Epochs.EpochAt(next.Base) {
+		if highest = next.Epoch; highest != w.Epochs.At(next.Base) {
 			return false
 		}
 	}

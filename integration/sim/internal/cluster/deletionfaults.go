@@ -211,7 +211,7 @@ func (p *Replica) deleteRecords(to kafka.Offset) {
 	w.Tracef("operator: delete the records of %s below offset %d on broker %d", p.Name, to, b.ID)
 	w.Event("records deleted on request")
 	w.deletions.Requested(p.Name, kafka.EpochOffset{Epoch: p.Epoch, Offset: to})
-	_, err := p.Log.DeleteRecordsTo(to)
+	_, err := p.Log.Deletions().DeleteRecordsTo(to)
 	must(err)
 	b.requested[p.Name] = max(b.requested[p.Name], to)
 	p.audit()

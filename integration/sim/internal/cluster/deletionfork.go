@@ -116,5 +116,5 @@ func (w *World) MayProduce(transactional bool) bool {
 // hasLostBranch reports whether a replica still has offsets that ForkAfterDeletion has given to other records.
 func (p *Replica) hasLostBranch() bool {
 	fork, forked := p.w.deletions.forks[p.Name]
-	return forked && p.w.deletions.forking && p.Log.LogEnd() > fork && p.Log.LatestEpoch() < p.w.oracle.givenUpIn[p.Name]
+	return forked && p.w.deletions.forking && p.Log.LogEnd() > fork && p.Log.Epochs().Latest() < p.w.oracle.givenUpIn[p.Name]
 }

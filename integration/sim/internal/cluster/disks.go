@@ -139,7 +139,7 @@ func (b *Broker) watchLoss(o *storage.Options) {
 		return
 	}
 	_, o.HadSegments = b.inventory[o.Partition]
-	o.HighWatermark, o.Lost = b.checkpoints[o.Partition].highWatermark, func(storage.Loss) {}
+	o.HighWatermark, o.DetectLoss = b.checkpoints[o.Partition].highWatermark, true
 	b.inventory[o.Partition] = o.TopicID
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/replica/core"
-	"kvorum/broker/storage"
+	"kvorum/broker/storage/setaside"
 	"kvorum/integration/sim/internal/history"
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
@@ -136,9 +136,9 @@ func (p *Replica) setAside(d core.LogChange) {
 func (p *Replica) copyTail(d core.LogChange) (copied []history.Batch) {
 	tail, err := p.Log.Tail(d.To)
 	must(err)
-	added, err := storage.NewSetAsideStore(p.Broker.fs).Add(tail, d.Discards == core.Committed, p.Broker.WallClock())
+	added, err := setaside.NewStore(p.Broker.fs).Add(tail, d.Discards == core.Committed, p.Broker.WallClock())
 	must(err)
-	durable := storage.NewSetAsideStore(p.Broker.fs.CrashClone(vfs.CrashCloneCfg{}))
+	durable := setaside.NewStore(p.Broker.fs.CrashClone(vfs.CrashCloneCfg{}))
 	must(durable.Load("/"))
 	found, ok := durable.Find(added.ID)
 	if !ok {

@@ -262,7 +262,7 @@ func (r *recoverer) ends(name kafka.TopicPartition) map[kafka.BrokerID]kafka.Epo
 	ends := map[kafka.BrokerID]kafka.EpochOffset{}
 	for _, b := range r.w.Brokers {
 		if p := b.Replica(name); p != nil && !r.gone[b.ID] {
-			ends[b.ID] = kafka.EpochOffset{Offset: p.Log.LogEnd(), Epoch: p.Log.LatestEpoch()}
+			ends[b.ID] = kafka.EpochOffset{Offset: p.Log.LogEnd(), Epoch: p.Log.Epochs().Latest()}
 		}
 	}
 	return ends

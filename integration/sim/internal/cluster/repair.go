@@ -34,11 +34,11 @@ func (b *Broker) stepRepair() {
 	_, missing := b.fs.Stat(repairDir(p.Name))
 	a := core.RepairState{
 		Unconfirmed: b.Unconfirmed, Self: b.ID, Leader: p.leaderID, CopyExists: missing == nil,
-		MissesPrefix: p.Log.PrefixGap() == deletion.MissingPrefix, Stale: p.follower != nil && p.follower.Stale(),
+		MissesPrefix: p.Log.Deletions().PrefixGap() == deletion.MissingPrefix, Stale: p.follower != nil && p.follower.Stale(),
 	}
 	state := PartitionIn(b.Image(), p.Name)
 	withdrawn := state.Directory(b.ID) == kafka.DirectoryLost
-	repaired := !a.CopyExists && !a.MissesPrefix && !core.AwaitsPrefixHolder(b.ID, p.resignedAt, p.Log.DeletionNote().State, state.ISR)
+	repaired := !a.CopyExists && !a.MissesPrefix && !core.AwaitsPrefixHolder(b.ID, p.resignedAt, p.Log.Deletions().Note().State, state.ISR)
 	switch {
 	case p.Leader != nil && a.CopyExists:
 		p.dropCopy()
@@ -103,7 +103,7 @@ func (p *Replica) fetchCopy() {
 	if !ok || c.fetching.Busy(w.Now) {
 		return
 	}
-	fetchReq.Note, fetchReq.Noted = c.log.DeletionNote(), true
+	fetchReq.Note, fetchReq.Noted = c.log.Deletions().Note(), true
 	call, leader := c.fetching.Begin(w.Now), w.Brokers[p.leaderID]
 	w.Net.Send(b.Node(), leader.Node(), func() {
 		source := leader.Replica(p.Name)
@@ -167,7 +167,7 @@ func (p *Replica) swapInCopy() {
 	b.checkpoints[p.Name] = checkpoint{highWatermark: min(old.HighWatermark(), copied.LogEnd()), recovery: copied.RecoveryPoint(), start: copied.LogStart()}
 	p.repair = nil
 	p.openLog(old.Config(), true)
-	p.Log.InheritProducers(old)
+	p.Log.Succeed(old)
 	p.follower.Rebuilt()
 	p.audit()
 }

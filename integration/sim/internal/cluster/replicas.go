@@ -80,13 +80,21 @@ func (p *Replica) openLog(config storage.LogConfig, clean bool) {
 	c, o := p.Broker.checkpoints[p.Name], p.logOptions("/"+p.Name.String())
 	o.Config, o.Clean, o.LogStart, o.RecoveryPoint, o.Cleaned = config, clean, c.start, c.recovery, c.cleaned
 	o.WAL = p.Broker.wal
-	o.LowerRecoveryPoint = func(_ *storage.Log, to kafka.Offset) error {
-		p.updateCheckpoint(func(c *checkpoint) { c.recovery, c.cleaned = to, min(c.cleaned, to) })
-		return nil
-	}
+	o.Owner = logOwner{replica: p}
 	p.Broker.watchLoss(&o)
 	p.Log = p.Broker.openLog(o)
 	p.Log.SetHighWatermark(c.highWatermark)
+}
+
+// logOwner maintains the checkpoints of a replica's log.
+type logOwner struct {
+	storage.Standalone
+	replica *Replica
+}
+
+func (o logOwner) LowerRecoveryPoint(to kafka.Offset) error {
+	o.replica.updateCheckpoint(func(c *checkpoint) { c.recovery, c.cleaned = to, min(c.cleaned, to) })
+	return nil
 }
 
 func (p *Replica) logOptions(dir string) storage.Options {
@@ -105,7 +113,7 @@ func (b *Broker) openLog(o storage.Options) *storage.Log {
 	if err != nil {
 		b.w.Failf("Recovery", "broker %d failed to open %s: %v", b.ID, path.Base(o.Dir), err)
 	}
-	if d := log.Corruption(); d != nil { // no simulated fault corrupts fsynced data
+	if d := log.Corruptions().First(); d != nil { // no simulated fault corrupts fsynced data
 		b.w.Failf("Recovery", "broker %d found corrupt records in %s: %v", b.ID, path.Base(o.Dir), d.Err)
 	}
 	return log
@@ -246,8 +254,8 @@ func (p *Replica) tick() {
 	if e.Propose != nil {
 		p.w.lagShrinks[partitionVersion{p.Name, e.Propose.PartitionEpoch}] = true
 	}
-	if l := p.Log; l.DeletionNote().InDoubt() || l.PrefixGap() != deletion.NoGap {
-		must(l.SettleStart(p.Leader.LowestStart(l.LogStart())))
+	if l := p.Log; l.Deletions().Note().InDoubt() || l.Deletions().PrefixGap() != deletion.NoGap {
+		must(l.Deletions().Settle(p.Leader.LowestStart(l.LogStart())))
 	}
 	if p.applyEffects(e); p.Broker.fastFailover() {
 		p.evaluateSample()
@@ -433,17 +441,17 @@ func (p *Replica) addNote(fetchReq core.FetchRequest, a *core.FetchResponse, fol
 	if a.Diverging.Epoch != kafka.NoEpoch {
 		return
 	}
-	l, before, lesson := p.Log, p.Log.DeletionNote(), deletion.Lesson{}
+	l, before, lesson := p.Log, p.Log.Deletions().Note(), deletion.Lesson{}
 	if !a.OutOfRange && fetchReq.Offset < a.HighWatermark {
-		l.RecordLaggingFetch(fetchReq.Offset, purgeClockRate*p.w.Now)
+		l.Deletions().RecordLaggingFetch(fetchReq.Offset, purgeClockRate*p.w.Now)
 	}
 	if !a.OutOfRange && fetchReq.Noted && follower {
 		var err error
-		lesson, err = l.LearnDeletions(fetchReq.Note, deletion.FromFollower)
+		lesson, err = l.Deletions().Learn(fetchReq.Note, deletion.FromFollower)
 		must(err)
 		p.auditStart(before.Start)
 	}
-	if note := l.DeletionNote().Reply(before.Purge, lesson); note.LeaderSends(fetchReq.Offset, fetchReq.LogStart, fetchReq.Noted) {
+	if note := l.Deletions().Note().Reply(before.Purge, lesson); note.LeaderSends(fetchReq.Offset, fetchReq.LogStart, fetchReq.Noted) {
 		a.Note = &note
 	}
 }

@@ -164,14 +164,14 @@ func (p *Replica) compact(selected storage.DirtyRange, permit deletion.Permit) {
 	if r.End = min(r.End, selected.End); !due || r.End <= r.First || !permit.Confirmed {
 		return
 	}
-	before := p.Log.DeletionNote().Purge
-	p.Log.ExpireLaggingFetches(purgeClockRate * p.w.Now)
+	before := p.Log.Deletions().Note().Purge
+	p.Log.Deletions().ExpireLaggingFetches(purgeClockRate * p.w.Now)
 	options := storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 16, IOMemory: 1 << 14}
 	end, replaced, err := p.Log.Compact(context.Background(), r, options, func(context.Context, int) error { return nil }, permit.NowMs)
 	p.removeFiles(replaced, err)
 	p.updateCheckpoint(func(c *checkpoint) { c.cleaned = end })
 	p.w.Event("log compacted")
-	if after := p.Log.DeletionNote().Purge; after.End > 0 && after != before {
+	if after := p.Log.Deletions().Note().Purge; after.End > 0 && after != before {
 		p.w.Tracef("broker %d compacts %s up to offset %d, and purges below offset %d", p.Broker.ID, p.Name, end, after.End)
 		p.w.Event("tombstones or markers purged")
 	}

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/setaside"
 	"kvorum/internal/kafka"
 )
 
@@ -23,7 +24,7 @@ func (p *Replica) departure() deletion.Departure {
 		CatchingUp:    slices.Contains(p.state.Adding, p.Broker.ID) && p.follower != nil && p.follower.CatchingUp(),
 		CaughtUp:      slices.Contains(p.state.Adding, p.Broker.ID) && slices.Contains(p.state.ISR, p.Broker.ID),
 		UnconfirmedMs: p.w.Now - confirmedMs,
-		Claimed:       p.Log.Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
+		Claimed:       p.Log.Deletions().Claimed() || p.follower != nil && p.follower.RetainsMore(p.Log.LogStart()),
 	}
 }
 
@@ -34,7 +35,7 @@ func (b *Broker) releaseLog(name kafka.TopicPartition, id kafka.TopicID, departu
 		Topic: name.Topic, Partition: name.Partition, StartOffset: c.start, HighWatermark: c.highWatermark, Path: "/" + name.String(),
 		Stray: &storage.StrayDetails{Stray: deletion.Stray{Reason: deletion.StrayUnassigned}},
 	}
-	must(storage.InspectStray(b.fs, a))
+	must(setaside.InspectStray(b.fs, a))
 	b.w.Tracef("broker %d loses its replica of %s (offsets %d to %d): %+v", b.ID, name, a.StartOffset, a.EndOffset, departure)
 	b.w.deletions.leftBelow[name] = max(b.w.deletions.leftBelow[name], a.EndOffset)
 	if departure.MayDelete() {
@@ -64,7 +65,7 @@ func (b *Broker) selectStrays() (removals []func(deletion.Permit)) {
 			continue
 		}
 		reported := deletion.LeaderLog{HighWatermark: leader.Log.HighWatermark(), Start: leader.Log.LogStart()}
-		reported.EpochEnd.Epoch, reported.EpochEnd.Offset = leader.Log.EpochEnd(a.Stray.LastEpoch)
+		reported.EpochEnd.Epoch, reported.EpochEnd.Offset = leader.Log.Epochs().End(a.Stray.LastEpoch)
 		assignment := deletion.Assignment{LeaderEpoch: state.LeaderEpoch, Complete: !state.Reassigning() && len(state.ISR) == len(state.Replicas)}
 		var prefix *deletion.StrayPrefix
 		switch deletion.JudgeSupersededStray(a.Stray.Stray, a.StartOffset, a.EndOffset, assignment, reported) {
@@ -96,13 +97,13 @@ func (b *Broker) selectStrays() (removals []func(deletion.Permit)) {
 // measurePrefix describes the records of a stray that precede its leader's log. It returns nil if a power loss has made them unreadable.
 func (b *Broker) measurePrefix(a *storage.SetAside, leader *storage.Log) *deletion.StrayPrefix {
 	end := min(leader.LogStart(), a.EndOffset)
-	prefix, err := storage.MeasureStrayPrefix(b.fs, a.Path, end)
+	prefix, err := setaside.MeasureStrayPrefix(b.fs, a.Path, end)
 	if err != nil {
 		return nil
 	}
 	size, err := leader.VisibleSize()
 	must(err)
-	prefix.LaterBytes, prefix.Requested = max(prefix.LaterBytes, size), leader.DeletionNote().Requested.Offset >= end
+	prefix.LaterBytes, prefix.Requested = max(prefix.LaterBytes, size), leader.Deletions().Note().Requested.Offset >= end
 	return &prefix
 }
 

@@ -39,8 +39,8 @@ func (b *Broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.Logs
 		for _, p := range b.Replicas {
 			if p.TopicID == key.Topic && p.Name.Partition == key.Partition {
 				ev.Logs[key] = controller.LogEnd{
-					Broker: b.epoch, Current: p.Epoch, Last: kafka.EpochOffset{Epoch: p.Log.LatestEpoch(), Offset: p.Log.LogEnd()},
-					Epochs: p.Log.RecentEpochs(), HighWatermark: p.Log.HighWatermark(),
+					Broker: b.epoch, Current: p.Epoch, Last: kafka.EpochOffset{Epoch: p.Log.Epochs().Latest(), Offset: p.Log.LogEnd()},
+					Epochs: p.Log.Epochs().Recent(), HighWatermark: p.Log.HighWatermark(),
 				}
 			}
 		}

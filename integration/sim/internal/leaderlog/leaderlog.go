@@ -15,7 +15,7 @@ import (
 func Check(l *storage.Log, offset kafka.Offset, lastEpoch kafka.LeaderEpoch) (a core.FetchResponse, ok bool) {
 	a = core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: l.HighWatermark(), LogStart: l.LogStart(), LogEnd: l.LogEnd()}
 	if lastEpoch != kafka.NoEpoch {
-		switch epoch, end := l.EpochEnd(lastEpoch); {
+		switch epoch, end := l.Epochs().End(lastEpoch); {
 		case epoch == kafka.NoEpoch || end == kafka.NoOffset:
 			a.OutOfRange = true
 			return a, false

@@ -23,13 +23,21 @@ func (w *world) newDisk() *vfs.MemFS {
 	return fs
 }
 
+// logOwner supplies the producer reset to a log.
+type logOwner struct {
+	storage.Standalone
+	w *world
+}
+
+func (o logOwner) ProducerReset() kafka.ProducerReset { return o.w.reset }
+
 // openLog opens a log as after a crash of the process.
 func (w *world) openLog(fs vfs.FS, start kafka.Offset) *storage.Log {
 	c := defaultConfig
 	c.Compact = true
 	l, err := storage.Open(storage.Options{
 		Partition: kafka.TopicPartition{Topic: "mirrored"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(fs, 1000), Config: c,
-		LogStart: start, ProducerExpirationMs: 1 << 50, NowMs: w.Now, ProducerReset: func() kafka.ProducerReset { return w.reset },
+		LogStart: start, ProducerExpirationMs: 1 << 50, NowMs: w.Now, Owner: logOwner{w: w},
 	})
 	w.must(err)
 	return l

@@ -82,7 +82,7 @@ func (w *world) checkStop(r *replica, stop mirror.StopPoint) {
 
 // checkProducers requires that a leader knows each producer that has written to its log since the promotion, so that it would recognize a retry.
 func (w *world) checkProducers(r *replica) {
-	known := r.log.Producers()
+	known := r.log.Producers().All()
 	for next := max(r.log.LogStart(), w.reset.Offset); w.reset.Offset > 0 && next < r.log.LogEnd(); {
 		v, _, err := batch.Next(w.read(r.log, next, 1))
 		w.must(err)

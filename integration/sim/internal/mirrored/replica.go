@@ -83,7 +83,7 @@ func (r *replica) lead() {
 	w, l := r.w, mirroring.LocalLog{Log: r.log}
 	due, err := core.MustTruncate(l, w.stored.Truncate)
 	if w.must(err); due && w.phase != mirror.Promoted {
-		if r.log.EpochAt(r.log.LogEnd()-1) >= w.stored.Truncate.LeaderEpoch {
+		if r.log.Epochs().At(r.log.LogEnd()-1) >= w.stored.Truncate.LeaderEpoch {
 			w.Failf("TruncatesOnce", "the leader truncates to offset %d again", w.stored.Truncate.Offset)
 		}
 		w.must(r.log.TruncateTo(w.stored.Truncate.Offset))
@@ -111,7 +111,7 @@ func (r *replica) lead() {
 func (r *replica) fetchFromSource(l core.Log) {
 	w, s := r.w, r.w.source
 	if r.logStart > 0 && r.log.HighWatermark() >= r.logStart {
-		_, err := r.log.DeleteRecordsTo(r.logStart)
+		_, err := r.log.Deletions().DeleteRecordsTo(r.logStart)
 		w.must(err)
 		r.logStart = 0
 	}
@@ -169,7 +169,7 @@ func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 // produce appends a batch from a producer of the destination. The producers start one after the other, so that some meet a compacted or rebuilt log.
 func (r *replica) produce() {
 	w := r.w
-	if len(r.log.OpenTransactions()) > 0 {
+	if len(r.log.Producers().Open()) > 0 {
 		w.Failf("NoOpenTransaction", "replica %d has a mirrored transaction open after the promotion", r.id)
 	}
 	id := w.Rand.IntN(producerCount)
@@ -179,7 +179,7 @@ func (r *replica) produce() {
 	// A batch that an election has lost would make the next one out of order, so each producer continues from what the log has of its own.
 	if w.sequences[id] > 0 {
 		w.sequences[id] = 0
-		for _, e := range r.log.Producers() {
+		for _, e := range r.log.Producers().All() {
 			if e.ID == kafka.ProducerID(id) && e.TimestampMs > sealingMs {
 				w.sequences[id] = e.LastSequence() + 1
 			}

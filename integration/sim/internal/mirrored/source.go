@@ -44,7 +44,7 @@ func (s *source) step() {
 	case w.Chance(2):
 		s.produce()
 	case w.Chance(6):
-		if open := s.log.OpenTransactions(); len(open) > 0 {
+		if open := s.log.Producers().Open(); len(open) > 0 {
 			s.endTransaction(open[w.Rand.IntN(len(open))].ID, w.Chance(2))
 		}
 	case w.Chance(20):
@@ -77,7 +77,7 @@ func (s *source) endTransaction(id kafka.ProducerID, commit bool) {
 }
 
 func (s *source) commitAll() {
-	for _, e := range s.log.OpenTransactions() {
+	for _, e := range s.log.Producers().Open() {
 		s.endTransaction(e.ID, true)
 	}
 }
@@ -103,7 +103,7 @@ func (s *source) elect() {
 
 func (s *source) deleteRecords() {
 	s.w.Event("source records deleted")
-	_, err := s.log.DeleteRecordsTo(max(s.log.LogStart(), s.log.LogEnd()-kafka.Offset(s.w.Rand.IntN(4)*s.w.Rand.IntN(10))))
+	_, err := s.log.Deletions().DeleteRecordsTo(max(s.log.LogStart(), s.log.LogEnd()-kafka.Offset(s.w.Rand.IntN(4)*s.w.Rand.IntN(10))))
 	s.w.must(err)
 	s.w.Tracef("the source has offsets %d to %d", s.log.LogStart(), s.log.LogEnd())
 }

@@ -88,7 +88,7 @@ func (w *world) settle(invariant string, done func() bool) {
 	stop, _ := w.leader.mirror.Stopped()
 	for _, r := range w.replicas {
 		w.Tracef("replica %d has offsets %d to %d with high watermark %d and epochs %v", r.id, r.log.LogStart(), r.log.LogEnd(), r.log.HighWatermark(),
-			r.log.Layout().Epochs)
+			r.log.Tiering().Layout().Epochs)
 	}
 	w.Failf(invariant, "the leader has offsets %d to %d with high watermark %d, and the source ends at %d; stop: %+v",
 		w.leader.log.LogStart(), w.leader.log.LogEnd(), w.leader.log.HighWatermark(), w.source.log.LogEnd(), stop)

@@ -3,6 +3,7 @@ package tiered
 import (
 	"slices"
 
+	remotecore "kvorum/broker/remote/core"
 	replica "kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
@@ -23,7 +24,7 @@ func (b *broker) bootstrap(t *task, requested replica.FetchRequest, required boo
 	if !b.follower.MayRestartAt(requested, follower.PositionOf(b.log), start.End) {
 		return
 	}
-	b.w.must(b.log.RestartFromRemote(start))
+	b.w.must(b.log.Tiering().Restart(start))
 	b.w.Tracef("broker %d bootstraps and has %s", b.id, b.describe())
 	if required {
 		b.w.Event("required bootstrap")
@@ -111,12 +112,12 @@ func (b *broker) stateAfter(t *task, record kafka.EpochOffset) (storage.RemoteSt
 }
 
 func (b *broker) withEpoch(offset kafka.Offset) kafka.EpochOffset {
-	return kafka.EpochOffset{Epoch: b.log.EpochAt(offset), Offset: offset}
+	return kafka.EpochOffset{Epoch: b.log.Epochs().At(offset), Offset: offset}
 }
 
 // lastTiered handles ListOffsets for the highest remote offset.
 func (b *broker) lastTiered() kafka.EpochOffset {
-	if end := b.catalog.CopiedEnd(b.log.Layout()); b.image.config.Tiered && b.catalog.loaded && end > b.log.LogStart() {
+	if end := b.catalog.CopiedEnd(remotecore.LogOf(b.log.Tiering().Layout())); b.image.config.Tiered && b.catalog.loaded && end > b.log.LogStart() {
 		return b.withEpoch(end - 1)
 	}
 	return kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}

@@ -84,11 +84,7 @@ func (b *broker) start() {
 	log, err := storage.Open(storage.Options{
 		Partition: kafka.TopicPartition{Topic: "tiered"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(d.fs, 1000), Config: b.image.config,
 		LogStart: d.logStart, RecoveryPoint: d.recoveryPoint, ProducerExpirationMs: 1 << 40, NowMs: w.Now,
-		ConfirmUntiered: func() bool { return b.confirmedMs != 0 && !b.image.config.Tiered }, Lost: func(storage.Loss) {},
-		LowerRecoveryPoint: func(_ *storage.Log, to kafka.Offset) error {
-			d.recoveryPoint = to
-			return nil
-		},
+		DetectLoss: true, Owner: logOwner{broker: b},
 	})
 	w.must(err)
 	b.log, b.ledTiered, b.defective = log, kafka.NoEpoch, map[core.SegmentID]bool{}
@@ -183,8 +179,8 @@ func (b *broker) assumeRole() {
 
 // applyLocalRetention selects local segments, as package logdirs does periodically and when the disk is nearly full.
 func (b *broker) applyLocalRetention() {
-	if evictable := b.log.Evictable(); len(evictable) > 0 && b.w.Chance(4) {
-		b.log.Evict(evictable[0].End)
+	if evictable := b.log.Tiering().Evictable(); len(evictable) > 0 && b.w.Chance(4) {
+		b.log.Tiering().Evict(evictable[0].End)
 	}
 	b.deleteLocal(func() ([]string, error) { return b.log.DeleteOldSegments(b.clock()) })
 	if b.tasks[retentionTask] == nil {
@@ -195,18 +191,33 @@ func (b *broker) applyLocalRetention() {
 // deleteLocal runs an operation that can delete local segments, and checks its result.
 func (b *broker) deleteLocal(operation func() (paths []string, err error)) {
 	w, before := b.w, b.log.FirstSegmentBase()
-	history, start, local := w.oracle.historyOf(b), b.log.ProvenStart(), b.log.LocalStart()
+	history, start, local := w.oracle.historyOf(b), b.log.Deletions().ProvenStart(), b.log.LocalStart()
 	paths, err := operation()
 	w.must(err)
 	for _, path := range paths {
 		_ = b.disk.fs.Remove(path) // A segment does not have every kind of file.
 	}
-	if b.log.ProvenStart() > start {
-		w.oracle.expired(b, history, start, b.log.ProvenStart())
+	if b.log.Deletions().ProvenStart() > start {
+		w.oracle.expired(b, history, start, b.log.Deletions().ProvenStart())
 	}
 	if b.log.FirstSegmentBase() > before {
 		w.Tracef("broker %d deletes its segments below offset %d", b.id, b.log.FirstSegmentBase())
 		w.Event("local segments deleted")
 		w.oracle.checkReleased(b, history[local:b.log.LocalStart()])
 	}
+}
+
+// logOwner gives a log access to its broker's metadata and checkpoint.
+type logOwner struct {
+	storage.Standalone
+	broker *broker
+}
+
+func (o logOwner) ConfirmsUntiered() bool {
+	return o.broker.confirmedMs != 0 && !o.broker.image.config.Tiered
+}
+
+func (o logOwner) LowerRecoveryPoint(to kafka.Offset) error {
+	o.broker.disk.recoveryPoint = to
+	return nil
 }

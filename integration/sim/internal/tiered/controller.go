@@ -1,6 +1,7 @@
 package tiered
 
 import (
+	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 )
@@ -84,7 +85,7 @@ func (c *controller) configure(config storage.LogConfig) {
 	if c.image.config = config; config.Tiered && c.image.epoch >= 0 {
 		c.w.oracle.epochs[c.image.epoch].tiered = true
 	}
-	c.w.Tracef("config: tiered %t, held %t, %+v", config.Tiered, config.Held, config.RemotePolicy())
+	c.w.Tracef("config: tiered %t, held %t, %+v", config.Tiered, config.Held, tasks.PolicyOf(config))
 }
 
 // unregister removes a broker that is about to lose data from the ISR. It returns false if that would require an election that the plan forbids.

@@ -147,7 +147,7 @@ func (w *world) deleteRecords(b *broker) {
 	w.Tracef("broker %d deletes the records below offset %d", b.id, to)
 	w.Event("records deleted")
 	w.oracle.release(b.image.epoch, to)
-	_, err := b.log.DeleteRecordsTo(to)
+	_, err := b.log.Deletions().DeleteRecordsTo(to)
 	w.must(err)
 }
 

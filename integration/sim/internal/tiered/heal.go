@@ -79,7 +79,7 @@ func (w *world) unblockBootstrap() {
 	if last < b.log.LogStart() || b.log.ActiveBase() > last+1 {
 		return
 	}
-	holders := w.metadata.catalog.StartingPoints(b.log.EpochAt(last), last)
+	holders := w.metadata.catalog.StartingPoints(b.log.Epochs().At(last), last)
 	if len(holders) > 0 && !slices.ContainsFunc(holders, func(s core.Segment) bool {
 		end := b.epochEnd(s.Epochs[len(s.Epochs)-1].Epoch)
 		return end.Epoch == s.Epochs[len(s.Epochs)-1].Epoch && end.Offset > s.Last
@@ -115,7 +115,7 @@ func (w *world) unreplicated() string {
 // tiered storage has been disabled, where the catalog does not show whether the earlier records were deleted too.
 func (w *world) skipHole() string {
 	b := w.leader()
-	layout := b.log.Layout()
+	layout := core.LogOf(b.log.Tiering().Layout())
 	hole, missing := w.metadata.catalog.FirstMissing(layout)
 	explained := w.Count("tiering enabled during a deletion") > 0 || w.Count("unclean election") > 0 && w.Count("tiering disabled") > 0
 	if !missing || hole == layout.Start || !explained || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
@@ -123,14 +123,14 @@ func (w *world) skipHole() string {
 	}
 	w.Event("hole skipped by the operator")
 	w.oracle.release(b.image.epoch, hole)
-	_, err := b.log.DeleteRecordsTo(hole)
+	_, err := b.log.Deletions().DeleteRecordsTo(hole)
 	w.must(err)
 	return "the log has a hole"
 }
 
 // untiered reports the sealed segments that have not been copied, and the offsets at which a consumer of the leader would stall.
 func (w *world) untiered() string {
-	layout, c := w.leader().log.Layout(), &w.metadata.catalog
+	layout, c := core.LogOf(w.leader().log.Tiering().Layout()), &w.metadata.catalog
 	if !w.controller.image.config.Tiered {
 		return ""
 	}
@@ -146,7 +146,7 @@ func (w *world) untiered() string {
 
 // leftovers reports unfinished copies and deletions, segments that should have been deleted, and objects that the catalog does not list.
 func (w *world) leftovers() string {
-	layout := w.leader().log.Layout()
+	layout := core.LogOf(w.leader().log.Tiering().Layout())
 	for _, s := range w.metadata.catalog.Sorted() {
 		unproven := s.Epochs[len(s.Epochs)-1].Epoch > layout.ProvenEpoch || s.Last >= layout.ProvenStart && w.Count("log start damaged") > 0
 		if w.controller.image.config.Tiered && s.Last < layout.Start && unproven {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvorum/broker/deletion"
+	remotecore "kvorum/broker/remote/core"
 	replica "kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 )
@@ -16,10 +17,10 @@ func (b *broker) exchangeNotes(request replica.FetchRequest, inRange bool) *dele
 	var lesson deletion.Lesson
 	if request.Noted && inRange {
 		var err error
-		lesson, err = b.log.LearnDeletions(request.Note, deletion.FromFollower)
+		lesson, err = b.log.Deletions().Learn(request.Note, deletion.FromFollower)
 		b.w.must(err)
 	}
-	note := b.log.DeletionNote()
+	note := b.log.Deletions().Note()
 	if note = note.Reply(note.Purge, lesson); !note.LeaderSends(request.Offset, request.LogStart, request.Noted) {
 		return nil
 	}
@@ -45,12 +46,12 @@ func (b *broker) settleStart() {
 			lowest = min(lowest, b.leadership().logStart[other.id])
 		}
 	}
-	if lowest > b.log.ProvenStart() {
+	if lowest > b.log.Deletions().ProvenStart() {
 		b.w.Tracef("broker %d settles the log start offset at %d", b.id, lowest)
 		if b.w.Count("log start damaged")+b.w.Count("unclean election") > 0 {
 			b.w.oracle.release(b.image.epoch, lowest) // The replicas that knew better have been lost too.
 		}
-		b.w.must(b.log.SettleStart(lowest))
+		b.w.must(b.log.Deletions().Settle(lowest))
 	}
 }
 
@@ -58,7 +59,7 @@ func (b *broker) settleStart() {
 // new disk.
 func (b *broker) restorePrefix() {
 	w, c := b.w, &b.w.controller
-	if b.log.PrefixGap() != deletion.MissingPrefix || !c.reaches(b) || b.image.epoch != c.image.epoch {
+	if b.log.Deletions().PrefixGap() != deletion.MissingPrefix || !c.reaches(b) || b.image.epoch != c.image.epoch {
 		return
 	}
 	if !b.leads() {
@@ -83,7 +84,7 @@ func (w *world) damageStart(b *broker, downSteps int) {
 	if !b.up() || w.plan.Unclean || w.Count("log start damaged") > 0 {
 		return
 	}
-	from, limit := b.log.LogStart(), min(b.log.HighWatermark(), b.log.RecoveryPoint(), w.metadata.catalog.CopiedEnd(b.log.Layout()))
+	from, limit := b.log.LogStart(), min(b.log.HighWatermark(), b.log.RecoveryPoint(), w.metadata.catalog.CopiedEnd(remotecore.LogOf(b.log.Tiering().Layout())))
 	for _, other := range w.brokers {
 		if !other.up() {
 			return
@@ -115,7 +116,7 @@ func (b *broker) removeDeletionState() {
 
 // checkProofs checks that a replica's proofs cover only records that may be deleted.
 func (o *oracle) checkProofs(b *broker, h history) {
-	note := b.log.DeletionNote()
+	note := b.log.Deletions().Note()
 	for _, p := range []deletion.Proof{note.Requested, note.Expired} {
 		last := p.Offset - 1
 		for last >= 0 && h[last] != nil && h[last].epoch > p.Epoch {

@@ -43,13 +43,13 @@ func (w *world) restoreObjects() (problem string) {
 	if w.controller.image.leader == kafka.NoLeader || !w.leader().up() {
 		return ""
 	}
-	layout := w.leader().log.Layout()
+	layout := core.LogOf(w.leader().log.Tiering().Layout())
 	for _, s := range w.metadata.catalog.Sorted() {
 		stored := w.bucket.segments[s.ID]
 		if s.State != core.CopyFinished || stored.complete() {
 			continue
 		}
-		local := s.Start >= layout.LocalStart() && s.Last < w.leader().log.ActiveBase() && w.leader().log.EpochAt(s.Last) == s.Epochs[len(s.Epochs)-1].Epoch
+		local := s.Start >= layout.LocalStart() && s.Last < w.leader().log.ActiveBase() && w.leader().log.Epochs().At(s.Last) == s.Epochs[len(s.Epochs)-1].Epoch
 		if local {
 			problem = "the bucket lacks objects of " + describeSegment(s)
 		} else if w.bucket.lost[s.ID] && stored != nil {

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/tasks"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -65,7 +66,7 @@ func (o *oracle) deletionStarted(s core.Segment) {
 // policyOf returns the retention that applies to a broker's log.
 func policyOf(b *broker) core.Policy {
 	if c := b.log.Config(); !c.Held {
-		return c.RemotePolicy()
+		return tasks.PolicyOf(c)
 	}
 	return core.Policy{RetentionMs: -1, RetentionBytes: -1}
 }
@@ -75,7 +76,7 @@ func (o *oracle) confirmedExpiry(b *broker, from, to kafka.Offset) {
 	if to > from {
 		o.expired(b, o.historyOf(b), from, to)
 	}
-	note := b.log.DeletionNote()
+	note := b.log.Deletions().Note()
 	o.checkProofs(b, o.historyOf(b))
 	for _, p := range []deletion.Proof{note.Requested, note.Expired} { // A proof also covers the histories that unclean elections have abandoned.
 		o.release(p.Epoch, p.Offset)
@@ -91,7 +92,7 @@ func (o *oracle) historyOf(b *broker) history {
 	if b.log.LogStart() == end {
 		return make(history, end)
 	}
-	epoch := b.log.EpochAt(end - 1)
+	epoch := b.log.Epochs().At(end - 1)
 	if epoch < 0 || kafka.Offset(len(o.epochs[epoch].history)) < end {
 		o.w.Failf("Lineage", "broker %d ends with a record that no leader wrote: %s", b.id, b.describe())
 	}
@@ -203,11 +204,11 @@ func (o *oracle) checkLocal(b *broker) {
 		at += kafka.Offset(len(records))
 	}
 	for _, r := range h[start:] {
-		if !o.released(r) && b.log.EpochAt(r.offset) != r.epoch {
+		if !o.released(r) && b.log.Epochs().At(r.offset) != r.epoch {
 			o.w.Failf("Lineage", "offset %d has epoch %d, but broker %d has %s", r.offset, r.epoch, b.id, b.describe())
 		}
 	}
-	if p := b.log.Producers(); start < end && !o.released(h[end-1]) && (len(p) != 1 || p[0].LastSequence() != int32(end-1)) {
+	if p := b.log.Producers().All(); start < end && !o.released(h[end-1]) && (len(p) != 1 || p[0].LastSequence() != int32(end-1)) {
 		o.w.Failf("ProducerState", "broker %d has the producers %+v and %s", b.id, p, b.describe())
 	}
 }
@@ -228,7 +229,7 @@ func (o *oracle) checkReplicas() {
 
 // checkRemote reads the records that a replica has only in remote storage, with a current catalog.
 func (o *oracle) checkRemote(b *broker, h history) {
-	layout := b.log.Layout()
+	layout := core.LogOf(b.log.Tiering().Layout())
 	for at := layout.Start; at < layout.LocalStart(); {
 		copies := o.w.metadata.catalog.Copies(layout, at)
 		if first, found := o.w.metadata.catalog.Find(layout, at); found {
@@ -253,7 +254,7 @@ func (o *oracle) checkRemote(b *broker, h history) {
 }
 
 func (b *broker) describe() string {
-	l := b.log.Layout()
+	l := core.LogOf(b.log.Tiering().Layout())
 	return fmt.Sprintf("log start %d (proven %d in epoch %d), local start %d, high watermark %d, end %d, epochs %v", l.Start, l.ProvenStart, l.ProvenEpoch,
 		l.LocalStart(), b.log.HighWatermark(), l.End, l.Epochs)
 }

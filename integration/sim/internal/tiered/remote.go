@@ -75,7 +75,7 @@ func (b *broker) confirmExpiry(context.Context) (nowMs int64, err error) {
 // deleteVerified implements tasks.Runner.DeleteLocal.
 func (b *broker) deleteVerified(_ kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
 	b.w.running.pause()
-	b.deleteLocal(func() ([]string, error) { return l.DeleteVerified(verified, b.clock(), b.w.Chance(2)) })
+	b.deleteLocal(func() ([]string, error) { return l.Tiering().DeleteVerified(verified, b.clock(), b.w.Chance(2)) })
 }
 
 // hostedReplica implements tasks.Replica.
@@ -103,7 +103,7 @@ func (b hostedReplica) AdvanceLogStart(epoch kafka.LeaderEpoch, to kafka.Offset)
 		w.Tracef("broker %d raises the log start offset from %d to %d", b.id, from, to)
 		w.Event("log start raised")
 	}
-	w.must(b.log.AdvanceStartDurably(to))
+	w.must(b.log.Deletions().AdvanceDurably(to))
 	t.pause()
 	return nil
 }
@@ -127,7 +127,7 @@ func (b *broker) observeExpiry(t *task, s core.Segment) {
 	w, im := b.w, t.confirmed
 	w.Tracef("broker %d of epoch %d deletes %s", b.id, im.epoch, describeSegment(s))
 	switch listed, ok := b.catalog.Segment(s.ID); {
-	case im.config.RemoteMode() == core.Discarding:
+	case tasks.ModeOf(im.config) == core.Discarding:
 		w.Event("segments discarded")
 		w.oracle.discards[s.ID] = discard{im.epoch, t.enablings}
 	case im.leader == b.id && w.controller.image.leader != b.id:

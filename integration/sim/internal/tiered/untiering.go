@@ -5,11 +5,11 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// This file follows untiering.go and peers.go in broker/remote/tier.
+// This file follows untiering.go and peers.go in broker/remote/replicatier.
 
 func (b *broker) untieringDue() bool {
 	config := b.log.Config()
-	return b.leads() && b.log.LacksPrefix() && config.DisablesTiering() && !config.Held
+	return b.leads() && b.log.Tiering().State().LacksPrefix() && config.DisablesTiering() && !config.Held
 }
 
 // peers describes the other replicas, as far as they respond in this broker's leader epoch.
@@ -48,13 +48,14 @@ func (b *broker) untier(t *task) {
 	}
 	w.Tracef("broker %d raises the log start offset to %d, because tiering is disabled", b.id, start)
 	w.oracle.release(epoch, permitted)
-	w.must(b.log.AdvanceStartDurably(start))
+	w.must(b.log.Deletions().AdvanceDurably(start))
 }
 
 // copyPrefix replaces the log of a follower that lacks its prefix with a copy of the leader's log. The follower's log must not diverge.
 func (b *broker) copyPrefix(leader *broker) {
 	w, start, end, highWatermark := b.w, leader.log.LogStart(), b.log.LogEnd(), b.log.HighWatermark()
-	if !b.log.LacksPrefix() || start < leader.log.LocalStart() || start >= b.log.LocalStart() || end < leader.log.HighWatermark() || !w.Chance(10) {
+	if !b.log.Tiering().State().LacksPrefix() || start < leader.log.LocalStart() || start >= b.log.LocalStart() ||
+		end < leader.log.HighWatermark() || !w.Chance(10) {
 		return
 	}
 	w.must(b.log.TruncateFullyAndStartAt(start))

@@ -73,7 +73,7 @@ func (r *fetchState) validate(w *Workload, p *cluster.Replica) {
 	}
 	w.Event("consumer followed a leader")
 	if r.last != kafka.NoEpoch {
-		if epoch, end := p.Log.EpochEnd(r.last); epoch != r.last || end < r.position {
+		if epoch, end := p.Log.Epochs().End(r.last); epoch != r.last || end < r.position {
 			w.Failf("NoConsumerGoesBack",
 				"consumer read %s up to offset %d in epoch %d, but broker %d (leader epoch %d) reports that epoch %d ends at offset %d",
 				r.name, r.position, r.last, p.Broker.ID, r.epoch, epoch, end)

@@ -18,7 +18,7 @@ func (w *Workload) join(p *cluster.Replica, id string, first producer.GuardReque
 		reject(errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
 		return
 	}
-	guard, err := p.Log.Guard(first, p.Broker.WallClock())
+	guard, err := p.Log.Producers().Guard(first, p.Broker.WallClock())
 	if err != nil {
 		reject(err)
 		return

@@ -1,0 +1,91 @@
+package logdirs
+
+import (
+	"math/rand/v2"
+
+	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
+)
+
+// logOptions returns the options for the log of e.
+func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
+	o := storage.Options{
+		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
+		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
+		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
+		Logger: d.o.Logger, Disk: e.parent.disk, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
+		// The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
+		DetectLoss: d.o.Lost != nil,
+	}
+	owner := &logOwner{dirs: d, entry: e, topic: topic, inventoried: o.DetectLoss && !e.future}
+	if o.Owner = owner; owner.inventoried {
+		_, o.HadSegments = e.parent.listed(e.partition, topic)
+		o.HighWatermark, o.NoLostWrites = e.high, e.killed && e.parent.noLostWrites
+	}
+	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
+		o.WAL = e.parent.wal
+	}
+	return o
+}
+
+// logOwner implements storage.Owner for one log.
+type logOwner struct {
+	dirs  *Dirs
+	entry *logEntry
+	topic kafka.TopicID
+	// inventoried is true if the log belongs in the inventory, and its losses concern the controllers.
+	inventoried bool
+}
+
+func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
+	switch task {
+	case storage.FlushTask:
+		o.dirs.noteUnflushed(l)
+	case storage.TimedFlushTask:
+		o.dirs.flushes.Store(true)
+	case storage.RepairTask:
+		o.dirs.MarkRepairNeeded()
+	case storage.RetentionTask:
+		o.dirs.retentionDue.Store(true)
+	}
+}
+
+func (o *logOwner) SegmentCreated(l *storage.Log) {
+	if o.inventoried {
+		o.dirs.addToInventory(o.entry.parent, l)
+	}
+}
+
+func (o *logOwner) Lost(loss storage.Loss) {
+	if o.inventoried {
+		o.dirs.o.Lost(o.entry.partition, loss)
+	}
+}
+
+func (o *logOwner) Failed(l *storage.Log, cause error) { o.dirs.logFailed(o.entry, l, cause) }
+
+func (o *logOwner) LowerRecoveryPoint(to kafka.Offset) error {
+	return o.dirs.lowerRecoveryPoint(o.entry, to)
+}
+
+func (o *logOwner) SyncParent() error { return o.entry.parent.sync(o.dirs.o.FS) }
+
+// ConfirmsUntiered reads the config again, because a log that is being recovered or has no replica yet still has the config with which it was opened.
+func (o *logOwner) ConfirmsUntiered() bool {
+	options := &o.dirs.o
+	if options.ConfigCurrent == nil {
+		return true
+	}
+	return options.ConfigCurrent() && !options.Config(o.entry.partition.Topic).EnablesTiering()
+}
+
+func (o *logOwner) ProducerReset() kafka.ProducerReset {
+	if o.dirs.o.ProducerReset == nil {
+		return kafka.ProducerReset{}
+	}
+	return o.dirs.o.ProducerReset(o.topic, o.entry.partition.Partition)
+}
+
+func (o *logOwner) EverMirrored() bool {
+	return o.dirs.o.EverMirrored != nil && o.dirs.o.EverMirrored(o.topic, o.entry.partition.Partition)
+}

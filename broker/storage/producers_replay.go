@@ -1,0 +1,177 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/tier"
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/protocol/batch"
+)
+
+// The producer state is rebuilt from the latest snapshot at or before an offset and the batch headers after that snapshot.
+// The functions in this file run while the log is being opened, or with Log.appending held.
+
+// rewind rebuilds the producer state as of offset end.
+func (p *Producers) rewind(end kafka.Offset) error {
+	if err := p.log.snapshots.dropFrom(end + 1); err != nil {
+		return err
+	}
+	return p.load(end)
+}
+
+// loadSnapshot loads the latest snapshot at or before offset until, and returns the snapshot's offset. It deletes corrupt snapshots. If there is no
+// snapshot, the state starts empty at the base offset of the first segment.
+func (p *Producers) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
+	l := p.log
+	for i := len(l.snapshots.offsets) - 1; i >= 0; i-- {
+		at := l.snapshots.offsets[i]
+		if at > until {
+			continue
+		}
+		switch _, entries, err := l.snapshots.read(at); {
+		case snapshotLost(err):
+			if err := l.snapshots.discard(at, err); err != nil {
+				return 0, err
+			}
+		case err != nil:
+			return 0, err
+		case p.canReplayFrom(at, entries):
+			p.mu.Lock()
+			p.state.Load(entries, at)
+			p.mu.Unlock()
+			return at, p.restoreBatches(at)
+		}
+	}
+	// Also replay the batches that retention or DeleteRecords left below the log start offset, because their producers may still retry their last batch.
+	start := until
+	if all := *l.segments.Load(); len(all) > 0 {
+		start = min(all[0].base, until)
+	}
+	tiered := l.tiering.State() != tier.Local
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Clear(start)
+	if open, ok := l.dir.manifest.OpenTransactions(start); ok && tiered {
+		p.state.Load(open, start)
+	}
+	return start, nil
+}
+
+// load loads the latest snapshot, and folds the batches from there up to an offset into the producer state. It suspends the state if any of them is
+// corrupt, or if the state of the remote records is unknown.
+func (p *Producers) load(to kafka.Offset) error {
+	l := p.log
+	p.mu.Lock()
+	p.replaying = true // A concurrent SetHighWatermark must not publish the last stable offset of a partial state.
+	p.mu.Unlock()
+	from, err := p.loadSnapshot(to)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.placeReset(p.state)
+	p.mu.Unlock()
+	all, corrupt := *l.segments.Load(), cmp.Or(l.tiering.unknownRemoteRange(from), l.corruptions.in(from, to))
+	for i := max(floor(all, from), 0); corrupt == nil && from < to && i < len(all) && all[i].base < to; i++ {
+		s := all[i]
+		if err = p.replaySegment(s, from, to); batchscan.IsCorrupt(err) {
+			l.corruptions.record(s, err, from)
+			if s.corrupt() && l.corruptions.in(from, to) == nil { // The search for the first batch has failed, and now skips the range.
+				err = p.replaySegment(s, from, to)
+			}
+		}
+		if s.corrupt() {
+			corrupt = l.corruptions.in(from, to)
+		}
+		if err != nil && corrupt == nil {
+			return fmt.Errorf("rebuild producer state from %s: %w", s.log.Name(), err)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.replaying = false; corrupt == nil {
+		p.state.SetEnd(to)
+		p.state.EnterEpoch(l.epochs.At(to))
+	}
+	p.state.LogStart(l.LogStart())
+	l.high.Store(min(max(l.high.Load(), int64(l.LocalStart())), int64(to)))
+	p.state.HighWatermark(l.HighWatermark())
+	p.publishUnstableBefore(corrupt)
+	p.suspended.Store(corrupt)
+	return nil
+}
+
+// maxVerifiedOnTruncation is the size up to which a truncation checks the CRCs of all batches that it replays.
+const maxVerifiedOnTruncation = 16 << 20
+
+func (p *Producers) replaySegment(s *segment, from, to kafka.Offset) error {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return err
+	}
+	defer s.log.Release()
+	limit := s.size.Load()
+	h, found, err := s.seek(f, from, limit, true)
+	if errors.Is(err, index.ErrCorrupt) {
+		if err := p.log.derived.rebuildIndexes(s, limit); err != nil {
+			return err
+		}
+		h, found, err = s.seek(f, from, limit, true)
+	}
+	if err != nil || !found {
+		return err
+	}
+	// A truncation replays the active segment during a leader change, and cannot wait for all of it to be read. Any other replay replaces a snapshot.
+	verify := !p.log.EverTruncated() || s != p.log.active() || !p.known() || limit-h.Position <= maxVerifiedOnTruncation
+	return s.eachBatch(h.Position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error { return p.fold(s, w, h) })
+}
+
+// fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.
+func (p *Producers) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	ended, err := foldBatch(w, h, p.state)
+	if err != nil || planted.Is(planted.ForgetAborted) {
+		return err
+	}
+	if err := s.abort(ended); FaultOf(err) != CorruptionFault { // A corrupt index is rebuilt on its first use.
+		return err
+	}
+	return nil
+}
+
+// foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
+func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State) ([]producer.Completed, error) {
+	v, err := w.View(h)
+	if err != nil {
+		return nil, err
+	}
+	if !producer.AffectedBy(v) {
+		states.EnterEpoch(h.Epoch)
+		return nil, nil
+	}
+	if h.Base < states.End() { // Either this batch or the previous one is corrupt.
+		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())
+	}
+	states.Begin(producer.Replication)
+	if _, _, err := states.Add(v, 0); err != nil {
+		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
+	}
+	return states.Commit(h.Last + 1), nil
+}
+
+// abort adds the aborted transactions among the completed ones to the transaction index.
+func (s *segment) abort(ended []producer.Completed) error {
+	for _, a := range abortedOf(ended) {
+		if err := s.aborted.Add(a); err != nil {
+			return err
+		}
+	}
+	return nil
+}

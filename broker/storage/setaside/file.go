@@ -1,0 +1,81 @@
+package setaside
+
+import (
+	"bufio"
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/textsum"
+	"kvorum/internal/vfs"
+)
+
+// A copy is the file kvorum-set-aside-ID.records: one line of JSON, followed by record batches. It is a plain
+// file because Apache Kafka refuses to start if a log directory contains a directory that is not a partition.
+const (
+	version = 1
+	// idBytes is the length of the hash in an ID: short enough to type, and long enough never to collide on a broker.
+	idBytes = 8
+	// maxHeader is far above the longest header, whose only variable part is the topic name.
+	maxHeader = 4096
+	// writeBuffer is the size of the writes to the file.
+	writeBuffer = 256 << 10
+)
+
+type fileHeader struct {
+	Version int `json:"version"`
+	storage.SetAside
+}
+
+// writeFile writes a copy to a temporary file, fsyncs it, and renames it durably. It fills in the ID and the path.
+func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail) (err error) {
+	header, err := textsum.Marshal(fileHeader{version, a.SetAside})
+	if err != nil {
+		return err
+	}
+	f, err := vfs.Create(fs, tmp)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = fs.Remove(tmp) // If this fails too, the next Load removes the file.
+		}
+	}()
+	hash := sha256.New()
+	fmt.Fprintln(hash, a.TopicID, a.Partition, a.Committed)
+	w := bufio.NewWriterSize(f, writeBuffer)
+	fmt.Fprintf(w, "%s\n", header) // Flush reports a write error.
+	if err := errors.Join(t.CopyTo(io.MultiWriter(hash, w)), w.Flush(), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	a.ID, a.headerBytes = hex.EncodeToString(hash.Sum(nil)[:idBytes]), int64(len(header)+1)
+	a.Path = fs.PathJoin(t.LogDir, sidecar.SetAsideRecords.With(a.ID))
+	if err := fs.Rename(tmp, a.Path); err != nil {
+		return err
+	}
+	return vfs.SyncDir(fs, t.LogDir)
+}
+
+func readHeader(fs vfs.FS, path string) (stored, error) {
+	data, err := vfs.ReadStart(fs, path, maxHeader)
+	if err != nil {
+		return stored{}, err
+	}
+	line, _, _ := bytes.Cut(data, []byte{'\n'})
+	var h fileHeader
+	if err := textsum.Unmarshal(line, &h); err != nil {
+		return stored{}, fmt.Errorf("the header of %s is corrupt: %w", path, err)
+	}
+	if h.Version != version {
+		return stored{}, fmt.Errorf("%s has version %d, and this release reads version %d", path, h.Version, version)
+	}
+	h.ID, _ = sidecar.SetAsideRecords.Cut(fs.PathBase(path))
+	h.Path = path
+	return stored{SetAside: h.SetAside, headerBytes: int64(len(line) + 1)}, nil
+}

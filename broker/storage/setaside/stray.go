@@ -1,0 +1,188 @@
+package setaside
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"slices"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
+
+// A stray may be the only copy of its records, and opening a log can truncate it. The functions in this file only read.
+
+// InspectStray completes the description of the stray log at a.Path from its files. a.Stray must not be nil.
+func InspectStray(fs vfs.FS, a *storage.SetAside) error {
+	s := a.Stray
+	s.Readable, s.LastEpoch, s.HighestEpoch = false, kafka.NoEpoch, kafka.NoEpoch
+	names, err := fs.List(a.Path)
+	if err != nil {
+		return err
+	}
+	if a.Bytes, err = storage.SizeIn(fs, a.Path); err != nil {
+		return err
+	}
+	if a.TopicID, _, err = checkpoint.ReadTopicID(fs, a.Path); err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
+		return err
+	}
+	s.Tiered = len(sidecar.StartFile.Offsets(names)) > 0
+	s.Mirrored = slices.Contains(names, sidecar.MirrorMarker.Name)
+	if start, ok := storage.StoredStart(names); ok { // As when a log is opened, its deletion state takes precedence over the checkpoint.
+		a.StartOffset = start
+	}
+	bases := logfile.Offsets(names, logfile.Log)
+	if a.EndOffset = a.StartOffset; len(bases) > 0 {
+		a.StartOffset, a.EndOffset = max(a.StartOffset, bases[0]), bases[len(bases)-1]
+	}
+	s.Readable = true
+	for i := len(bases) - 1; i >= 0 && s.Readable && s.LastEpoch == kafka.NoEpoch; i-- {
+		last, found, err := lastBatch(fs, a.Path, bases[i])
+		if s.Readable = err == nil; err != nil && !batchscan.IsCorrupt(err) {
+			return err
+		}
+		if found {
+			a.EndOffset, s.LastEpoch = last.Last+1, max(last.Epoch, 0)
+		}
+	}
+	s.HighestEpoch, a.Committed = s.LastEpoch, a.HighWatermark > a.StartOffset
+	epochs, err := checkpoint.ReadEpochs(fs, a.Path)
+	if errors.Is(err, checkpoint.ErrCorrupt) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if latest, ok := epochs.Latest(); ok {
+		s.HighestEpoch = max(s.HighestEpoch, latest.Epoch)
+	}
+	return nil
+}
+
+// lastBatch returns the last readable batch header of a segment. It starts at the last index entry, and at the first batch if that entry is wrong.
+func lastBatch(fs vfs.FS, dir string, base kafka.Offset) (last batchscan.Header, found bool, err error) {
+	path := fs.PathJoin(dir, logfile.Name(base, logfile.Log))
+	f, err := fs.Open(path)
+	if err != nil {
+		return last, false, err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return last, false, err
+	}
+	scan := func(position int64) (last batchscan.Header, found bool, err error) {
+		w := batchscan.Headers(f, path)
+		defer w.Release()
+		for position < info.Size() {
+			h, err := w.Next(position, info.Size())
+			if err != nil {
+				return last, found, err
+			}
+			last, found, position = h, true, h.End()
+		}
+		return last, found, nil
+	}
+	if from := lastIndexedPosition(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Index))); from > 0 {
+		if last, found, err = scan(from); found && err == nil {
+			return last, true, nil
+		}
+	}
+	return scan(0)
+}
+
+// lastIndexedPosition returns the file position in the last entry of an offset index, or 0 if it cannot be read.
+func lastIndexedPosition(fs vfs.FS, path string) int64 {
+	f, err := fs.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	var position [4]byte
+	info, err := f.Stat()
+	if err != nil || info.Size() < int64(len(position)) {
+		return 0
+	}
+	if _, err := f.ReadAt(position[:], info.Size()-int64(len(position))); err != nil {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint32(position[:]))
+}
+
+// ReadStray returns up to maxBytes of the concatenated segments in dir, starting at a byte position. The result may end inside a batch, and is empty only
+// at the end.
+func ReadStray(fs vfs.FS, dir string, position, maxBytes int64) ([]byte, error) {
+	names, err := fs.List(dir)
+	if err != nil {
+		return nil, err
+	}
+	for _, base := range logfile.Offsets(names, logfile.Log) {
+		path := fs.PathJoin(dir, logfile.Name(base, logfile.Log))
+		info, err := fs.Stat(path)
+		if err != nil {
+			return nil, err
+		}
+		if position >= info.Size() {
+			position -= info.Size()
+			continue
+		}
+		f, err := fs.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		data := make([]byte, min(maxBytes, info.Size()-position))
+		_, err = io.ReadFull(io.NewSectionReader(f, position, int64(len(data))), data)
+		return data, errors.Join(err, f.Close())
+	}
+	return nil, nil
+}
+
+// MeasureStrayPrefix describes the records that the stray log in dir has below an offset. It reads every batch header below that offset.
+func MeasureStrayPrefix(fs vfs.FS, dir string, end kafka.Offset) (p deletion.StrayPrefix, _ error) {
+	names, err := fs.List(dir)
+	if err != nil {
+		return p, err
+	}
+	for _, base := range logfile.Offsets(names, logfile.Log) {
+		if err := measureSegment(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Log)), end, &p); err != nil {
+			return p, err
+		}
+	}
+	return p, nil
+}
+
+// measureSegment adds one segment to p. A batch without a timestamp counts as written at the file's modification time.
+func measureSegment(fs vfs.FS, path string, end kafka.Offset, p *deletion.StrayPrefix) error {
+	f, err := fs.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	w := batchscan.Headers(f, path)
+	defer w.Release()
+	for position := int64(0); position < info.Size(); {
+		h, err := w.Next(position, info.Size())
+		if err != nil {
+			return err
+		}
+		if h.Base >= end {
+			p.LaterBytes += info.Size() - position
+			break
+		}
+		if h.MaxTimestamp < 0 {
+			h.MaxTimestamp = info.ModTime().UnixMilli()
+		}
+		p.WrittenMs, position = max(p.WrittenMs, h.MaxTimestamp), h.End()
+	}
+	return nil
+}

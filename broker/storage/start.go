@@ -1,0 +1,307 @@
+package storage
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage/tier"
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+	"kvorum/protocol/errcode"
+)
+
+// The log start offset moves only in this file. A higher offset hides records, and other replicas follow it and delete theirs. Each way to raise it
+// therefore leaves evidence, and a segment is deleted only below the part of the offset that has a proof (ProvenStart).
+//
+//	Cause                                     Function         Limit                   Evidence
+//	A DeleteRecords request                   DeleteRecordsTo  The high watermark      A proof of the request
+//	The leader's remote retention or discard  AdvanceDurably   The high watermark      The same, after a flush of the earlier records
+//	Retention, with a permit                  expireBelow      The expired records     A proof, if a controller has confirmed the permit
+//	Another replica's proof                   Learn            The shared history      That proof. Without one, the offset is only a claim.
+//	A move to another log directory           CopyFrom         The high watermark      The proofs of the source
+//	The refutation of tier.Presumed           raiseUnproven    The first segment       None. The records are already gone.
+//
+// All of them end in change. A tiered log first makes its start file durable, because nothing else could tell it where its remote records start. The
+// deletion state is then renamed, and only then is the offset published.
+//
+// The offset can also fall, or be replaced, if the records themselves are removed. A truncation below it calls withdraw before it changes a segment,
+// lowerStart when the log has its new end, and storeLoweredStart once that is durable. Until the last step, a crash leaves the old offset, so deleted records
+// never reappear. A log that restarts empty at another offset, and a log that is being opened (package recovery), call setStart.
+
+// Deletions owns the log start offset and the deletion state of a log: what was deleted and why, what compaction has purged, and the log's part in a
+// disagreement with other replicas. Package deletion has the rules. Unless a field says otherwise, Log.appending guards it.
+type Deletions struct {
+	log *Log
+
+	// start is the log start offset. state is replaced before start rises, so a reader that loads the offset first never misses its proof. Both may be read
+	// without a lock.
+	start atomic.Int64
+	state atomic.Pointer[deletion.State]
+
+	file deletionsFile
+	// startFile is the offset in the name of the start file, or NoOffset. It may be read without a lock.
+	startFile atomic.Int64
+	// adopted is false while Open has not completed the state yet.
+	adopted bool
+
+	// claim is the lowest claim above the log start offset, or 0. Every retention check decides it again, because the other replica may be idle or down
+	// and need not repeat it. retains is the claim that the last check refuted, or 0.
+	claim   kafka.Offset
+	retains atomic.Int64
+	gap     atomic.Uint32 // a deletion.Gap
+
+	foreignEnd atomic.Int64 // see ForeignEnd
+
+	readerLock sync.Mutex // guards slowest; no other lock is acquired under it
+	slowest    deletion.SlowestReader
+}
+
+// current returns the current state. It acquires no lock.
+func (d *Deletions) current() deletion.State {
+	start := d.log.LogStart()
+	return d.state.Load().StartingAt(start)
+}
+
+// Note returns what this replica tells others about its deletions. It acquires no lock.
+func (d *Deletions) Note() deletion.Note {
+	return deletion.Note{State: d.current(), Defaults: d.log.config.Load().Defaults, Retains: kafka.Offset(d.retains.Load())}
+}
+
+// ProvenStart returns the offset below which the records are known to have been rightly deleted. It is at most LogStart.
+func (d *Deletions) ProvenStart() kafka.Offset { return d.current().Proven() }
+
+// PrefixGap returns why the log lacks records that another replica retains.
+func (d *Deletions) PrefixGap() deletion.Gap { return deletion.Gap(d.gap.Load()) }
+
+// Claimed reports whether another replica has started later than this log without a proof, since this log's start offset last changed.
+func (d *Deletions) Claimed() bool {
+	d.log.appending.Lock()
+	defer d.log.appending.Unlock()
+	return d.claim > 0
+}
+
+// DeleteRecordsTo durably advances the log start offset for an explicit request, and returns the resulting value. Earlier records can no longer be read,
+// and DeleteOldSegments removes the segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE.
+func (d *Deletions) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
+	return d.deleteRecords(to, false)
+}
+
+// AdvanceDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log also gets its start file, even if the log start
+// offset does not change. It does no I/O if all that is already durable.
+func (d *Deletions) AdvanceDurably(to kafka.Offset) error {
+	l := d.log
+	if l.RecoveryPoint() < max(to, l.LogStart()) { // A log that ends before its start offset counts as lost.
+		if err := l.Flush(); err != nil {
+			return err
+		}
+	}
+	_, err := d.deleteRecords(to, l.tiering.State() != tier.Local)
+	return err
+}
+
+// deleteRecords implements DeleteRecordsTo. If withStartFile is true, it writes the start file even if the log start offset does not change.
+func (d *Deletions) deleteRecords(to kafka.Offset, withStartFile bool) (kafka.Offset, error) {
+	l := d.log
+	stored, err := d.request(to, withStartFile)
+	if err != nil || !stored.unsynced {
+		return l.LogStart(), err
+	}
+	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
+	err = l.dir.Sync()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if closed := l.check(); closed != nil { // The directory may have been renamed.
+		return 0, closed
+	}
+	if err != nil {
+		return 0, l.fail(err)
+	}
+	if d.file == stored {
+		d.file.unsynced = false
+	}
+	return l.LogStart(), nil
+}
+
+// request advances the log start offset, and returns the file that must be made durable.
+func (d *Deletions) request(to kafka.Offset, withStartFile bool) (deletionsFile, error) {
+	l := d.log
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return deletionsFile{}, err
+	}
+	if hw := l.HighWatermark(); to > hw {
+		return deletionsFile{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
+	}
+	var err error
+	if withStartFile && !l.fresh() {
+		err = d.saveStart(max(to, l.LogStart()))
+	}
+	if err == nil {
+		err = d.change(d.current().Request(deletion.Proof{Offset: to, Epoch: l.epochs.Latest()}))
+	}
+	if err != nil {
+		return deletionsFile{}, l.fail(err)
+	}
+	return d.file, nil
+}
+
+// expireBelow advances the log start offset over records that a policy has expired. Log.appending must be held.
+func (d *Deletions) expireBelow(end kafka.Offset, policy deletion.Policy, permit deletion.Permit) error {
+	if err := d.change(d.current().Expire(deletion.Proof{Offset: end, Epoch: d.log.epochs.Latest()}, policy, permit)); err != nil {
+		return d.log.fail(err)
+	}
+	return nil
+}
+
+// Learn applies the note of another replica whose log matches this one. It does not wait for an fsync unless the log is tiered, because
+// the other replica retains the proof.
+func (d *Deletions) Learn(peer deletion.Note, from deletion.Sender) (deletion.Lesson, error) {
+	l := d.log
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if err := l.check(); err != nil {
+		return deletion.Lesson{}, err
+	}
+	lesson := deletion.Replica{
+		Note: d.Note(), Limit: l.HighWatermark(), LatestEpoch: l.epochs.Latest(),
+		EpochEnd: func(epoch kafka.LeaderEpoch) kafka.Offset { _, end := l.epochs.End(epoch); return end },
+	}.Learn(peer, from)
+	if err := d.change(lesson.State); err != nil {
+		return lesson, l.fail(err)
+	}
+	if lesson.Claim > 0 && (d.claim == 0 || lesson.Claim < d.claim) {
+		d.claim = lesson.Claim
+		l.owner.Schedule(l, RetentionTask)
+	}
+	switch {
+	case lesson.Gap != deletion.NoGap:
+		d.gap.Store(uint32(lesson.Gap))
+		l.owner.Schedule(l, RepairTask)
+	case from != deletion.FromFollower && peer.Start >= l.LogStart(): // Only the leader can supply a prefix.
+		d.gap.Store(uint32(deletion.NoGap))
+	}
+	return lesson, nil
+}
+
+// Settle proves the log start offset up to an offset below which no replica has records, so that nothing is left to protect.
+func (d *Deletions) Settle(lowest kafka.Offset) error {
+	l := d.log
+	if lowest >= l.LogStart() {
+		d.gap.Store(uint32(deletion.NoGap))
+	}
+	if lowest <= d.ProvenStart() {
+		return nil
+	}
+	return l.modify(func() error { return d.change(d.current().Settle(lowest)) })
+}
+
+// CopyFrom gives the future log of a move the deletion state of its source, as far as the high watermark allows.
+func (d *Deletions) CopyFrom(source *Log) error {
+	l := d.log
+	want := source.deletions.current()
+	return l.modify(func() error {
+		if want.Start > l.HighWatermark() || want.Start < l.LogStart() {
+			return nil
+		}
+		want.LateEpochStart = max(want.LateEpochStart, d.current().LateEpochStart)
+		return d.change(want)
+	})
+}
+
+// raiseUnproven advances the log start offset without a proof. A failure takes the log offline. Log.appending must be held.
+func (d *Deletions) raiseUnproven(to kafka.Offset) {
+	s := d.current()
+	s.Start = max(s.Start, to)
+	if err := d.change(s); err != nil {
+		_ = d.log.fail(err) // The owner is notified.
+	}
+}
+
+// change makes next the state, and raises the log start offset to next.Start. Log.appending must be held.
+func (d *Deletions) change(next deletion.State) error {
+	old := d.current()
+	if next == old {
+		return nil
+	}
+	if next.Start > old.Start {
+		if err := d.saveStartIfTiered(next.Start); err != nil {
+			return err
+		}
+		d.forgetClaim()
+	}
+	// Deleting records must work on a full disk. Without the file, the log falls back on the checkpoint, which may be older and has no proofs.
+	if err := d.save(next); err != nil && !vfs.Exhausted(err) {
+		return err
+	}
+	d.state.Store(&next)
+	if next.Start > old.Start || next.Proven() > old.Proven() && !next.InDoubt() {
+		d.gap.Store(uint32(deletion.NoGap))
+	}
+	d.publishStart(next.Start)
+	return nil
+}
+
+// forgetClaim drops the claim of a log whose range changes. That change also makes the other replica repeat a claim that still stands. Log.appending must be
+// held.
+func (d *Deletions) forgetClaim() {
+	d.claim = 0
+	d.retains.Store(0)
+}
+
+// publishStart hides the records below an offset. Log.appending must be held.
+func (d *Deletions) publishStart(to kafka.Offset) {
+	if to <= d.log.LogStart() {
+		return
+	}
+	d.start.Store(int64(to))
+	d.log.epochs.truncateStart(to)
+	d.log.producers.advanceStart(to)
+}
+
+// withdraw durably withdraws everything that the state says about the offsets from end on, which are being truncated. Log.appending must be held.
+func (d *Deletions) withdraw(end kafka.Offset) error {
+	d.forgetClaim()
+	old := d.current()
+	next := old.Truncate(end)
+	next.Compaction = old.Compaction.Truncate(old.Start, end, d.purgeSalt(d.log.options.NowMs))
+	if next == old {
+		return nil
+	}
+	d.gap.Store(uint32(deletion.NoGap))
+	return d.store(next)
+}
+
+// lowerStart lowers the log start offset in memory if a truncation has ended the log below it. The caller completes the change with storeLoweredStart.
+// Log.appending must be held.
+func (d *Deletions) lowerStart(end kafka.Offset) error {
+	if end >= d.log.LogStart() {
+		return nil
+	}
+	// Until the truncation is durable, the stored state must override the start file and the checkpoint. An inherited log has none yet.
+	if err := d.store(d.current()); err != nil {
+		return err
+	}
+	if err := d.saveStartIfTiered(end); err != nil {
+		return err
+	}
+	d.setStart(end)
+	return nil
+}
+
+// storeLoweredStart durably stores start if it is below oldStart. All records must be durably gone, and none may have been added. After a crash or an error
+// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, because the checkpoint
+// would otherwise hide the next records after a crash. Log.appending must be held.
+func (d *Deletions) storeLoweredStart(oldStart, start kafka.Offset) error {
+	if start >= oldStart {
+		return nil
+	}
+	d.gap.Store(uint32(deletion.NoGap))
+	s := d.current().Truncate(start)
+	s.Compaction = deletion.Compaction{}
+	return d.store(s)
+}
+
+// setStart sets the log start offset in memory, for a log that is being opened or truncated. The caller also replaces the epochs and the producer state.
+func (d *Deletions) setStart(to kafka.Offset) { d.start.Store(int64(to)) }

@@ -1,0 +1,78 @@
+package storage
+
+import (
+	"errors"
+	"io"
+	"testing"
+
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/kafka"
+)
+
+func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
+	restartWithoutSnapshots := func(x *tiered, clean bool) {
+		x.stop(clean)
+		x.remove(logfile.Snapshot, ".manifest.deleted")
+		x.open()
+		x.SetHighWatermark(40)
+	}
+	for name, lose := range map[string]func(*tiered, bool){
+		"lost files": func(x *tiered, clean bool) {
+			x.expireTo(20)
+			restartWithoutSnapshots(x, clean)
+		},
+		"corrupt segment deleted before its repair": func(x *tiered, clean bool) {
+			corruptBatch(x.t, x.mem, x.Log, 15)
+			restartWithoutSnapshots(x, clean)
+			x.expireTo(20)
+		},
+	} {
+		forBothShutdowns(t, name, func(t *testing.T, clean bool) {
+			x := newTiered(t)
+			x.must(x.Flush())
+			records, outage := storagetest.ReadAll(t, x.Log, 1<<20), io.ErrClosedPipe
+			remote := RemoteRecords{
+				Snapshot: func(kafka.Offset) ([]byte, kafka.Offset, error) { return nil, 0, nil },
+				Read:     func(kafka.Offset) ([]byte, kafka.Offset, error) { return records, 40, outage },
+			}
+			lose(x, clean)
+			x.wantStarts(0, 20)
+			if err := x.tiering.RestoreSnapshot(remote); !errors.Is(err, outage) {
+				t.Fatalf("got %v during an outage of the bucket", err)
+			}
+			if x.must(x.producers.Resume()); !x.tiering.NeedsSnapshot() || x.producers.Check() == nil || x.LastStable() > 1 {
+				t.Fatalf("the log does not wait for the open transaction at offset 1; its last stable offset is %d", x.LastStable())
+			}
+			outage = nil
+			x.must(x.tiering.RestoreSnapshot(remote), x.producers.Check(), x.CheckDerived(20), x.CheckDerived(30))
+			x.wantHistory()
+		})
+	}
+}
+
+func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
+	x := emptyTiered(t)
+	appendN(t, x.Log, 10, 1, 100, 1)
+	x.must(x.Roll(testNow), x.Flush())
+	x.SetHighWatermark(10)
+	x.expireTo(10)
+	for i, step := range []struct {
+		removed   []string
+		suspended bool
+	}{
+		{nil, false},
+		{[]string{".manifest.deleted"}, false}, // as release 0.9.0 leaves the log
+		{[]string{logfile.Deleted, sidecar.ProducerHistory.Suffix()}, false}, // as Apache Kafka leaves the log
+		{[]string{".manifest.deleted", logfile.Snapshot}, true},
+		{nil, true},
+	} {
+		x.stop(true)
+		x.remove(step.removed...)
+		x.open()
+		if x.wantStarts(0, 10); (x.producers.Check() != nil) != step.suspended || x.tiering.NeedsSnapshot() != step.suspended {
+			t.Fatalf("restart %d: got %v, want a suspension: %t", i, x.producers.Check(), step.suspended)
+		}
+	}
+}
