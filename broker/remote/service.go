@@ -30,7 +30,7 @@ const (
 	minSettleTime = 5 * time.Second
 )
 
-// Replica is a partition that this broker hosts. It is implemented by replica.Partition.
+// Replica is a partition that this broker hosts. It is implemented by replicatier.Replica.
 type Replica interface {
 	tasks.Replica
 	Name() kafka.TopicPartition

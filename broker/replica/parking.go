@@ -2,12 +2,12 @@ package replica
 
 import (
 	"context"
-	"kvorum/broker/replica/follower"
 	"runtime"
 	"sync"
 	"time"
 
 	faultscore "kvorum/broker/faults/core"
+	"kvorum/broker/replica/follower"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )

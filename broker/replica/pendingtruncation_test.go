@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/setaside"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -212,39 +214,49 @@ func TestRepairThatCannotSetRecordsAsideIsAProblem(t *testing.T) {
 	w.follower.wantProblem()
 }
 
-func TestLeaderChangeDoesNotRepeatTheSetAsideOfARepair(t *testing.T) {
-	for _, deleted := range []bool{false, true} {
-		w := newPair(t)
-		c, guard := blockedRepair(t, w), w.follower.ps.truncationGuard
-		p, result := c.p, make(chan error)
-		epoch, _ := p.LeaderEpoch()
-		p.role.RLock() // The epoch changes while the swap waits for the lock.
-		go func() {
-			_, err := c.swap()
-			result <- err
-		}()
-		eventually(t, "the set-aside copy", func() bool { return len(guard.List()) == 1 })
-		p.makeFollower(&image.Partition{Leader: other, LeaderEpoch: epoch + 1})
-		p.role.RUnlock()
-		if err := <-result; !errors.Is(err, rebuild.ErrLeaderChanged) {
-			t.Fatalf("got %v, want %v", err, rebuild.ErrLeaderChanged)
-		}
-		w.publish(elect("orders", 0, other))
-		if w.follower.diverge("orders", 60) == nil {
-			t.Fatal("the corruption did not prevent the truncation")
-		}
-		want := guard.Counts().PossiblyCommitted.Made
-		if deleted {
-			for _, a := range guard.List() {
-				must(t, guard.Delete(a))
-			}
-			want++
-		}
-		if swapped, err := completeCopy(t, w).swap(); !swapped || err != nil {
-			t.Fatalf("got %t and %v, want a swap", swapped, err)
-		}
-		if got := guard.Counts().PossiblyCommitted; got.Made != want || got.Copies == 0 {
-			t.Errorf("first copy deleted: %t: got %+v, want %d copies made and at least one retained", deleted, got, want)
-		}
+func TestRepairInAFailedDirectoryIsNoLongerBlocked(t *testing.T) {
+	w, d := newPair(t), newDisk(t)
+	w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
+	w.restart(t, false)
+	c := blockedRepair(t, w)
+	d.set(full)
+	if _, err := c.swap(); !errors.Is(err, storage.ErrNoSpace) {
+		t.Fatalf("got %v on a full disk, want %v", err, storage.ErrNoSpace)
+	}
+	must(t, w.follower.ps.dirs.CancelMove(c.p.name)) // A failed directory also loses its copies without the partition's involvement.
+	w.follower.wantProblem()
+}
+
+func TestRecordsThatASwapDiscardsGetTheFullRetention(t *testing.T) {
+	w := newPair(t)
+	blockTruncation(t, w, 0, 1)
+	w.leader.mustProduce("orders", 10)
+	w.third(70)
+	c, guard := completeCopy(t, w), w.follower.ps.truncationGuard
+	p, result := c.p, make(chan error)
+	epoch, _ := p.LeaderEpoch()
+	p.role.RLock() // The epoch changes while the swap waits for the lock.
+	go func() {
+		_, err := c.swap()
+		result <- err
+	}()
+	eventually(t, "the set-aside copy", func() bool { return len(guard.List()) == 1 })
+	p.makeFollower(&image.Partition{Leader: other, LeaderEpoch: epoch + 1})
+	p.role.RUnlock()
+	if err := <-result; !errors.Is(err, rebuild.ErrLeaderChanged) {
+		t.Fatalf("got %v, want %v", err, rebuild.ErrLeaderChanged)
+	}
+	must(t, guard.Age(setaside.Retention-time.Minute))
+	w.publish(elect("orders", 0, other))
+	q, _ := p.NextFetch()
+	if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: q.Offset - 1}}, nil); err == nil {
+		t.Fatal("the corruption did not prevent the truncation")
+	}
+	if swapped, err := completeCopy(t, w).swap(); !swapped || err != nil {
+		t.Fatalf("got %t and %v, want a swap", swapped, err)
+	}
+	must(t, guard.Age(time.Minute))
+	if expired := guard.Expired(func(string) bool { return false }); len(expired) > 0 || len(guard.List()) == 0 {
+		t.Errorf("a minute after the swap, %+v of %+v have expired", expired, guard.List())
 	}
 }

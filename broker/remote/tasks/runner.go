@@ -26,7 +26,7 @@ var (
 	ErrDefaultsDiffer = fmt.Errorf("%w, because the brokers have different log.retention.* or log.cleanup.policy configs", ErrPostponed)
 )
 
-// Replica is a partition that the broker hosts. It is implemented by replica.Partition.
+// Replica is a partition that the broker hosts. It is implemented by replicatier.Replica.
 type Replica interface {
 	// Log returns nil while the log is not open.
 	Log() *storage.Log

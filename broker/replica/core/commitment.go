@@ -60,6 +60,3 @@ func (d Discard) Union(other Discard) Discard {
 	}
 	return Discard{From: min(d.From, other.From), Commitment: max(d.Commitment, other.Commitment)}
 }
-
-// Covers reports whether setting d aside also retains the records of other, for at least as long as they require.
-func (d Discard) Covers(other Discard) bool { return d.Union(other) == d }

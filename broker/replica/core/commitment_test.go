@@ -58,12 +58,9 @@ func TestUnionOfDiscardsRetainsBoth(t *testing.T) {
 		{Discard{10, PossiblyCommitted}, Discard{60, Committed}, Discard{10, Committed}},
 	} {
 		for _, got := range []Discard{c.a.Union(c.b), c.b.Union(c.a)} {
-			if got != c.want || !got.Covers(c.a) || !got.Covers(c.b) {
+			if got != c.want {
 				t.Errorf("the union of %v and %v is %v, want %v", c.a, c.b, got, c.want)
 			}
-		}
-		if c.b != c.want && c.b.Covers(c.a) {
-			t.Errorf("%v covers %v", c.b, c.a)
 		}
 	}
 }

@@ -174,3 +174,5 @@ func (m *Move) seal() (copied int, sealed bool, err error) {
 	}
 	return copied, true, m.r.p.CopyJournal(to.Path)
 }
+
+func (m *Move) finish() (*storage.Log, error) { return nil, m.r.replaceOpenLog(false) }

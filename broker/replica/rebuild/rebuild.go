@@ -146,9 +146,8 @@ type Replica struct {
 	truncations atomic.Int64
 	// pending is nil unless corruption has prevented the last change of the follower's log.
 	pending atomic.Pointer[pendingTruncation]
-	// prefixAside and tailAside are what an unfinished repair has set aside, or nil.
+	// prefixAside is what an unfinished repair has set aside, or nil.
 	prefixAside atomic.Pointer[preservedPrefix]
-	tailAside   atomic.Pointer[preservedTail]
 }
 
 // Attach returns the Replica of a partition. It must be called once for each partition.

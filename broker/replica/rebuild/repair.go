@@ -67,7 +67,6 @@ func (r *Replica) DropRepair() {
 // removeCopy removes the copy of a move or a repair. The caller must hold Role exclusively.
 func (r *Replica) removeCopy() error {
 	r.guard.unblock(blocker{r, byRepair})
-	r.tailAside.Store(nil) // Those records may expire before another copy has caught up.
 	return r.dirs.CancelMove(r.p.Name())
 }
 

@@ -59,6 +59,15 @@ func (c *replicaCopy) check() error {
 
 func (c *replicaCopy) seal() (int, bool, error) { return 0, true, nil }
 
+// finish fails if the old log has been opened after all, because that log may have grown.
+func (c *replicaCopy) finish() (*storage.Log, error) {
+	l, err := c.r.dirs.FinishRepair(c.r.p.Name())
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
 // consumerCopy is the Copy for core.CopyAsConsumer. The old log keeps following the leader, and the copy has only committed records. The old log can
 // therefore have three kinds of records that the copy lacks:
 //
@@ -126,26 +135,12 @@ type preservedPrefix struct {
 	end kafka.Offset
 }
 
-// preservedTail states that the set-aside copy with the given ID has the discarded records of one version of a log. The version does not include the leader
-// epoch, because a new leader does not change the records.
-type preservedTail struct {
-	logVersion
-	core.Discard
-	id string
-}
-
-// logVersion identifies the content of a log: without a truncation, the same end offset means the same records.
-type logVersion struct {
-	log         *storage.Log
-	truncations int64
-	end         kafka.Offset
-}
-
 // setAside writes at most one set-aside copy. Every such copy runs to the end of the log, so the one that starts earlier covers both the prefix and the
-// tail. A swap can be attempted many times, and under several leaders, so it leaves out what an earlier attempt has set aside.
+// tail. A swap can decline many times while the log grows, so it leaves out a prefix that an earlier attempt has set aside. The tail is always written again.
+// A swap that has set it aside fails only if the leader changes, and by the next attempt the copy may be about to expire, or may lack a repaired range.
 func (c *consumerCopy) setAside() error {
 	r, l := c.r, c.r.p.Log()
-	version, highWatermark := logVersion{l, r.truncations.Load(), l.LogEnd()}, l.HighWatermark()
+	highWatermark := l.HighWatermark()
 	prefix, err := c.lostPrefix(l)
 	if err != nil {
 		return err
@@ -155,11 +150,6 @@ func (c *consumerCopy) setAside() error {
 	}
 	var tail core.Discard
 	c.replaces, tail = c.lostTail(l)
-	if done := r.tailAside.Load(); done != nil && done.logVersion == version && done.Covers(tail) {
-		if _, exists := r.guard.Find(done.id); exists {
-			tail = core.Discard{}
-		}
-	}
 	lost := prefix.Union(tail)
 	if lost.Commitment == core.Uncommitted {
 		return nil
@@ -169,14 +159,13 @@ func (c *consumerCopy) setAside() error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	id, err := r.guard.preserve(l, lost)
+	err = r.guard.Preserve(l, lost.From, lost.Commitment)
 	if r.guard.block(blocker{r, byRepair}, c.follower.Epoch(), l, err); err != nil {
 		return err
 	}
 	if prefix.Commitment != core.Uncommitted {
 		r.prefixAside.Store(&preservedPrefix{l, highWatermark})
 	}
-	r.tailAside.Store(&preservedTail{version, lost, id})
 	return nil
 }
 
@@ -230,6 +219,8 @@ func (c *consumerCopy) seal() (int, bool, error) {
 	covered, err := AddTail(c.log, l, s.Stale, c.r.client.Clock.Now().UnixMilli())
 	return 0, covered, err
 }
+
+func (c *consumerCopy) finish() (*storage.Log, error) { return nil, c.r.replaceOpenLog(true) }
 
 // ReconcileStarts makes sure that replacing l with a repair copy neither brings back records that l has rightly deleted, nor drops records that only the
 // leader wrongly lacks. It returns the offset from which l must be set aside, and the classification of those records.

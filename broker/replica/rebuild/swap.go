@@ -20,6 +20,9 @@ type Copy interface {
 	// seal appends the records that only the replica's log has, and reports whether the copy then lacks nothing but what was set aside. It returns the
 	// number of bytes that count toward the rate limit. The caller must hold Role exclusively, so seal declines rather than copy much.
 	seal() (n int, sealed bool, err error)
+	// finish exchanges the directories. The caller must hold Role exclusively. If the replica had no open log, finish returns the new one, with which the
+	// caller must reopen the partition.
+	finish() (reopen *storage.Log, err error)
 }
 
 // phase is the state of a copy after one step. The package comment has the transitions.
@@ -56,7 +59,7 @@ func (r *Replica) step(ctx context.Context, c Copy) (int, phase, error) {
 //  3. Role is acquired. From here on the log can neither grow nor be truncated, and the partition cannot be elected.
 //  4. check verifies that the role, the leader epoch and the copy are still the ones on which "ready" rests.
 //  5. seal closes the gap that has opened since CatchUp. It also verifies that step 2 has covered the log as it is now.
-//  6. Package logdirs exchanges the directories, and the partition continues with the new log.
+//  6. finish exchanges the directories, and the partition continues with the new log.
 func (r *Replica) Swap(c Copy) (n int, done bool, err error) {
 	copied, err := c.Log()
 	if err == nil {
@@ -85,21 +88,17 @@ func (r *Replica) Swap(c Copy) (n int, done bool, err error) {
 	if err != nil || !sealed {
 		return n, false, err
 	}
-	name := r.p.Name()
-	if r.p.Log() == nil {
-		l, err := r.dirs.FinishRepair(name)
-		if err == nil {
-			reopen = l
-		}
-		return n, err == nil, err
-	}
-	repaired := r.dirs.Repairing(name)
-	l, err := r.dirs.FinishMove(name)
+	reopen, err = c.finish()
+	return n, err == nil, err
+}
+
+// replaceOpenLog implements Copy.finish for a replica whose log is open. repair is false for a move.
+func (r *Replica) replaceOpenLog(repair bool) error {
+	l, err := r.dirs.FinishMove(r.p.Name())
 	if l != nil { // After an error, l is the old log, which may have been reopened.
-		r.p.SwitchLog(l, repaired)
+		r.p.SwitchLog(l, repair)
 		r.pending.Store(nil)
 		r.prefixAside.Store(nil)
-		r.tailAside.Store(nil)
 	}
-	return n, err == nil, err
+	return err
 }
