@@ -34,8 +34,8 @@ type Operation struct {
 	generation uint32
 }
 
-// Begin starts to track an operation that a client or a leader waits for. The caller must call End. Background work must not be tracked, because
-// the fsync of an entire segment can exceed the stall timeout on a working disk. Begin neither blocks nor allocates, and d may be nil.
+// Begin starts to track an operation that a working disk completes well within the stall timeout. Package watched selects such operations. The caller must
+// call End. Begin neither blocks nor allocates, and d may be nil.
 func (d *Disk) Begin() Operation {
 	if d == nil || d.o.StallTimeout <= 0 {
 		return Operation{}

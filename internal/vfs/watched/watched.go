@@ -2,10 +2,11 @@
 //
 // A call is evidence of a stall only if a working disk completes it well within the stall timeout. That divides the calls into three groups:
 //
-//   - Writes, and the calls that create or rename a file, normally touch only the page cache and the journal. Each one is tracked.
+//   - Writes, and the calls that create a file, touch only the page cache and the journal. If one of them blocks, so does an append. Each one is tracked.
 //   - An fsync takes as long as the unflushed data requires, which for an entire segment can exceed the timeout on a working disk. It therefore counts
 //     only during a Wait, when a client depends on it. A Wait may need many fsyncs, so each one that returns gives it the full timeout again.
-//   - Reads, truncations and removals are not tracked on their own. Their duration grows with the competing reads or with the size of the file.
+//   - The other calls also count only during a Wait. A read queues behind other reads, and a truncation, a removal or a rename over another file takes longer
+//     the more blocks it frees.
 package watched
 
 import (
@@ -45,7 +46,8 @@ func (w *Wait) Leave() {
 	w.operation = diskspace.Operation{}
 }
 
-func (w *Wait) restart() {
+// Restart gives the waiters the full timeout again. It is needed only after an fsync that has not gone through the wrapped file system.
+func (w *Wait) Restart() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.operation.Restart()
@@ -77,11 +79,6 @@ func (v *view) OpenReadWrite(name string, category vfs.DiskWriteCategory, option
 }
 
 func (v *view) OpenDir(name string) (vfs.File, error) { return v.wrap(v.FS.OpenDir(name)) }
-
-func (v *view) Rename(from, to string) error {
-	defer v.disk.Begin().End()
-	return v.FS.Rename(from, to)
-}
 
 func (v *view) MkdirAll(dir string, permissions os.FileMode) error {
 	defer v.disk.Begin().End()
@@ -127,7 +124,7 @@ func (f *file) SyncData() error { return f.sync(f.File.SyncData) }
 func (f *file) sync(call func() error) error {
 	err := call()
 	for _, w := range f.view.waits {
-		w.restart()
+		w.Restart()
 	}
 	return err
 }

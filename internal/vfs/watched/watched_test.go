@@ -38,7 +38,8 @@ func TestSlowCallsStallTheDisk(t *testing.T) {
 	}{
 		{"creation", errorfs.OpCreate, 2 * timeout, false, true},
 		{"write", errorfs.OpFileWrite, 2 * timeout, false, true},
-		{"rename", errorfs.OpRename, 2 * timeout, false, true},
+		{"background rename", errorfs.OpRename, 2 * timeout, false, false},
+		{"awaited rename", errorfs.OpRename, 2 * timeout, true, true},
 		{"background fsync", errorfs.OpFileSync, 2 * timeout, false, false},
 		{"awaited fsync", errorfs.OpFileSync, 2 * timeout, true, true},
 		{"awaited fsyncs that only together exceed the timeout", errorfs.OpFileSync, timeout * 3 / 4, true, false},
