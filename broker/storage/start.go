@@ -12,12 +12,12 @@ import (
 )
 
 // The log start offset moves only in this file. A higher offset hides records, and other replicas follow it and delete theirs. Each way to raise it
-// therefore leaves evidence, and a segment is deleted only below the part of the offset that has a proof (ProvenStart).
+// therefore leaves evidence, and other replicas follow only the part of the offset that has a proof (ProvenStart).
 //
 //	Cause                                     Function         Limit                   Evidence
 //	A DeleteRecords request                   DeleteRecordsTo  The high watermark      A proof of the request
-//	The leader's remote retention or discard  AdvanceDurably   The high watermark      The same, after a flush of the earlier records
-//	Retention, with a permit                  expireBelow      The expired records     A proof, if a controller has confirmed the permit
+//	Any deletion by a tiered log's leader     AdvanceDurably   The high watermark      That proof, after a flush of the earlier records
+//	Retention, with a permit                  expireBelow      The expired records     A proof, unless a full disk cannot wait for a controller
 //	Another replica's proof                   Learn            The shared history      That proof. Without one, the offset is only a claim.
 //	A move to another log directory           CopyFrom         The high watermark      The proofs of the source
 //	The refutation of tier.Presumed           raiseUnproven    The first segment       None. The records are already gone.

@@ -67,10 +67,11 @@ type Write string
 
 // The ways to write a file.
 const (
-	Created  Write = "Created"
-	Renamed  Write = "Renamed"
-	Replaced Write = "Replaced atomically"
-	Appended Write = "Appended to, and replaced atomically"
+	Created     Write = "Created"
+	Renamed     Write = "Renamed"
+	Replaced    Write = "Replaced atomically"
+	Overwritten Write = "Written without an fsync, or replaced atomically"
+	Appended    Write = "Appended to, and replaced atomically"
 )
 
 // Others is what Apache Kafka and the releases that predate a file do with it.
@@ -78,12 +79,14 @@ type Others string
 
 const (
 	// Remove applies to the names that end in .deleted. Those programs change a log without updating the file, and a stale file would be false evidence of
-	// a loss. They remove every file with that suffix when they open a log, and no other kind of file.
+	// a loss. They remove every file with that suffix when they open a log.
 	Remove Others = "Remove it"
 	// Ignore applies to files that stay true, or that are harmless when they are stale.
 	Ignore Others = "Ignore it"
-	// Refuse applies to the files whose purpose is to stop earlier releases. Apache Kafka ignores them, unless they are directories.
+	// Refuse applies to the files whose purpose is to stop earlier releases. Apache Kafka ignores them.
 	Refuse Others = "Earlier releases fail to start"
+	// KafkaRefuses applies to a subdirectory of a log directory. Earlier releases ignore it.
+	KafkaRefuses Others = "Apache Kafka fails to start"
 )
 
 // With returns the name of the file that has the given text in place of the asterisk.

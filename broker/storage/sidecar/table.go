@@ -27,26 +27,26 @@ func Find(name string) *File {
 var (
 	Manifest = define(File{
 		Name: "*.manifest.deleted", Place: InPartition, Owner: "broker/storage/internal/manifest", Format: Checked, Write: Appended, MaxBytes: 256 << 20,
-		Purpose: "The sizes of sealed segments and the checksums of derived files. A log directory also has one, for its checkpoints.",
+		Purpose: "The sizes of sealed segments and the checksums of derived files. A log directory has one for its checkpoints, which other programs ignore.",
 		IfLost:  "The indexes are trusted until the scrubber has verified them. A segment that has lost its last batches can go undetected.",
 		Others:  Remove,
 	})
 	SegmentList = define(File{
 		Name: "00000000000000000000.segments.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Appended, MaxBytes: 1 << 31,
 		Purpose: "The segments that must exist, and the offset from which the log is known to be incomplete.",
-		IfLost:  "The list is written again from the existing segments. A segment that was lost together with the list looks like a gap from compaction.",
+		IfLost:  "The list is written again from the existing segments. The log then counts as complete, and a lost segment looks like a gap from compaction.",
 		Others:  Remove,
 	})
 	DeletionState = define(File{
 		Name: "*.deletions.deleted", Place: InPartition, Owner: "broker/storage", Format: CheckedName, Write: Renamed,
 		Purpose: "The log start offset, the proofs of its deletions, and the progress of compaction.",
-		IfLost:  "The log starts at its checkpoint, has no proofs, and counts as purged up to its cleaner checkpoint. Other replicas can supply the proofs.",
+		IfLost:  "The log starts at its start file or its checkpoint, has no proofs, and counts as purged up to its cleaner checkpoint.",
 		Others:  Remove,
 	})
 	StartFile = define(File{
 		Name: "*.logstart.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Renamed,
 		Purpose: "The log start offset of a log that is or was tiered.",
-		IfLost:  "The offset comes from the checkpoint, the segment list or the leader epochs. In doubt it is too low, which deletes nothing.",
+		IfLost:  "The offset is inferred from the other files. If the topic is no longer tiered, the log can start at its first segment, without its remote records.",
 		Others:  Remove,
 	})
 	RollMarker = define(File{
@@ -86,15 +86,15 @@ var (
 		Others:  Ignore,
 	})
 	RetainedLog = define(File{
-		Name: "kvorum-deleted", Place: InDeleted, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 1 << 20,
+		Name: "kvorum-deleted", Place: InDeleted, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Overwritten, MaxBytes: 1 << 20,
 		Purpose: "What a restore of the deleted topic needs, and the remaining restore window.",
 		IfLost:  "If the file is missing or empty, the directory is deleted. If it is corrupt, the directory becomes a stray log.",
 		Others:  Ignore,
 	})
 	StrayLog = define(File{
-		Name: "kvorum-stray", Place: InStray, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 4096,
+		Name: "kvorum-stray", Place: InStray, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Overwritten, MaxBytes: 4096,
 		Purpose: "Why the log became a stray, and its offsets at that time.",
-		IfLost:  "The log remains a stray, with the reason `unknown`.",
+		IfLost:  "The log remains a stray, with the reason `unknown`. Its checkpointed offsets, its comparison with the leader and a pending adoption are lost.",
 		Others:  Ignore,
 	})
 )
@@ -114,19 +114,19 @@ var (
 		Others:  Ignore,
 	})
 	SetAsideRecords = define(File{
-		Name: "kvorum-set-aside-*.records", Place: InLogDir, Owner: "broker/storage", Format: Checked, Write: Replaced,
+		Name: "kvorum-set-aside-*.records", Place: InLogDir, Owner: "broker/storage/setaside", Format: Checked, Write: Replaced,
 		Purpose: "Records that a replica has discarded although they may have been committed.",
 		IfLost:  "The records are lost, unless another replica has set them aside too. A corrupt header is a health finding.",
 		Others:  Ignore,
 	})
 	SetAsideTemporary = define(File{
-		Name: "kvorum-set-aside-*.tmp", Place: InLogDir, Owner: "broker/storage", Format: Unchecked, Write: Created,
+		Name: "kvorum-set-aside-*.tmp", Place: InLogDir, Owner: "broker/storage/setaside", Format: Unchecked, Write: Created,
 		Purpose: "Records that are being set aside. The log still has them.",
 		IfLost:  "The replica copies the records again. The broker removes the file at startup.",
 		Others:  Ignore,
 	})
 	SetAsideAges = define(File{
-		Name: "kvorum-set-aside-ages", Place: InLogDir, Owner: "broker/storage", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
+		Name: "kvorum-set-aside-ages", Place: InLogDir, Owner: "broker/storage/setaside", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
 		Purpose: "How long the broker has run since it set aside each copy that can expire.",
 		IfLost:  "The ages start at 0 again, which delays the expiry.",
 		Others:  Ignore,
@@ -147,7 +147,7 @@ var (
 		Name: "kvorum-wal", Place: InLogDir, Owner: "broker/storage/wal", Format: Checked, Write: Created,
 		Purpose: "The directory of the write-ahead log, for topics with `flush.messages=1`.",
 		IfLost:  "After a power loss, this replica can lack acknowledged records. A corrupt frame counts as a loss, and a missing directory goes undetected.",
-		Others:  Refuse,
+		Others:  KafkaRefuses,
 	})
 	WALMark = define(File{
 		Name: "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Empty, Write: Created,
@@ -181,8 +181,8 @@ var (
 	})
 	Reserve = define(File{
 		Name: "kvorum-reserve", Place: InLogDir, Owner: "internal/diskspace", Format: Unchecked, Write: Created,
-		Purpose: "Disk space that the node releases when the disk is full. Each disk has one such file.",
-		IfLost:  "The node creates the file again at its next start, if enough space is free.",
+		Purpose: "Disk space that the node releases when the disk is full. Each disk has one, and the first is next to the metadata log.",
+		IfLost:  "The node creates the file again at its next start, if enough space is free. Until then, `kvorum.disk.min.free.bytes` is not enforced.",
 		Others:  Ignore,
 	})
 	MetadataMark = define(File{

@@ -7,8 +7,8 @@
 //   - The metadata that a controller has confirmed is reliable, but is not always available.
 //
 // The two possible mistakes differ in cost. A tiered log that is taken for a local one starts at its first segment, and its remote records are then
-// deleted. A local log that is taken for a tiered one only postpones its retention. One source therefore suffices to leave Local, and returning to it
-// needs the confirmed metadata.
+// deleted. A local log that is taken for a tiered one only postpones its retention. One source therefore suffices to leave Local, and only the
+// confirmed metadata can remove a start file or a presumption.
 //
 // The state is derived from Facts whenever it is needed, so it cannot become stale. The facts change as follows:
 //
@@ -16,20 +16,22 @@
 //	Local                 The config enables tiered storage.                           Entering
 //	Entering              A retention check or a deletion writes the start file.       Tiered
 //	Entering              The config changes back.                                     Local
-//	(opening)             The files suggest remote records, but the config does not.   Presumed
+//	(opening)             Only the checkpoint suggests remote records, and it is 0.    Unconfirmed
+//	(opening)             The same with a positive offset (see recovery.Decide).       Presumed or Local
 //	Presumed              The config enables tiered storage. The start file is saved.  Tiered
 //	Presumed              The metadata refutes it. The log start offset advances.      Leaving or Local
 //	Tiered                The config no longer enables tiered storage.                 Unconfirmed
 //	Unconfirmed           The metadata confirms that.                                  Leaving, Discarding or Stranded
 //	Stranded              The config disables tiered storage explicitly.               Discarding
-//	Stranded              Retention expires the remote records.                        Leaving
+//	Discarding            Those configs are removed.                                   Stranded
+//	Stranded              Retention or DeleteRecords deletes the remote records.       Leaving
 //	Discarding            The leader deletes the remote records.                       Leaving
 //	Discarding, Stranded  The replica is replaced with a copy that has the prefix.     Local
 //	Leaving               A retention check removes the start file.                    Local
 //	Unconfirmed or later  The config enables tiered storage again.                     Tiered
 //	Leaving or later      The broker is no longer sure that its metadata is current.   Unconfirmed
 //
-// Tiering.reconcile in package storage performs the transitions that change files.
+// broker/storage/tiering.go decides presumptions and removes the start file. Any deletion or local retention check of a tiered log creates it.
 //
 //kvorum:pure
 package tier
