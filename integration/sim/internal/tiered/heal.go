@@ -118,14 +118,30 @@ func (w *world) skipHole() string {
 	layout := core.LogOf(b.log.Tiering().Layout())
 	hole, missing := w.metadata.catalog.FirstMissing(layout)
 	explained := w.Count("tiering enabled during a deletion") > 0 || w.Count("unclean election") > 0 && w.Count("tiering disabled") > 0
-	if !missing || hole == layout.Start || !explained || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
+	if !missing || !explained || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
 		return ""
+	}
+	if hole == layout.Start {
+		return w.electHolder(hole)
 	}
 	w.Event("hole skipped by the operator")
 	w.oracle.release(b.image.epoch, hole)
 	_, err := b.log.Deletions().DeleteRecordsTo(hole)
 	w.must(err)
 	return "the log has a hole"
+}
+
+// electHolder acts as the operator whom the leader advises to elect another replica. The leader does not skip a hole at its log start offset while that
+// replica has the records on its disk.
+func (w *world) electHolder(hole kafka.Offset) string {
+	for _, b := range w.brokers {
+		if c := &w.controller; b.log.LocalStart() <= hole && hole < b.log.LogEnd() {
+			w.Event("replica elected to fill a hole")
+			c.elect(b.id, c.current().isr)
+			return "only a follower has the first records"
+		}
+	}
+	return ""
 }
 
 // untiered reports the sealed segments that have not been copied, and the offsets at which a consumer of the leader would stall.
