@@ -24,6 +24,9 @@
 // where it is first compared with its source and truncated if necessary. A replica has at most one copy (the future log in package logdirs). A moving
 // replica is therefore not repaired, and a move cancels a repair.
 //
+// The steps of a copy, such as Replica.OpenRepair and Replica.Swap, are exported so that the tests of package replica can interleave them with the role
+// changes of real partitions.
+//
 // The locks, from outermost to innermost, are Partition.Role, then Rebuilder.mu or the mutex of the TruncationGuard, and then the lock that
 // Partition.State acquires.
 package rebuild

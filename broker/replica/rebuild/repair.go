@@ -67,6 +67,7 @@ func (r *Replica) DropRepair() {
 // removeCopy removes the copy of a move or a repair. The caller must hold Role exclusively.
 func (r *Replica) removeCopy() error {
 	r.guard.unblock(blocker{r, byRepair})
+	r.prefixAside.Store(nil)
 	return r.dirs.CancelMove(r.p.Name())
 }
 

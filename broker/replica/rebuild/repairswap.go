@@ -3,11 +3,13 @@ package rebuild
 import (
 	"context"
 	"slices"
+	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
+	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -129,15 +131,28 @@ func (r *Replica) Changed(epoch kafka.LeaderEpoch, d core.LogChange, err error) 
 	}
 }
 
-// preservedPrefix states that a log's records below end have been set aside.
+// preservedPrefix states that a log's records below end were set aside at a monotonic time.
 type preservedPrefix struct {
-	log *storage.Log
-	end kafka.Offset
+	log        *storage.Log
+	end        kafka.Offset
+	commitment core.Commitment
+	atMs       int64
+}
+
+// maxPrefixAge limits how long a swap relies on set-aside records that can expire. It is far below their shortest retention.
+const maxPrefixAge = 5 * time.Minute
+
+// covers reports whether the set-aside records still protect a log's records below end for as long as their commitment requires. p may be nil.
+func (p *preservedPrefix) covers(l *storage.Log, end kafka.Offset, c core.Commitment, nowMs int64) bool {
+	if p == nil || p.log != l || p.end < end || p.commitment < c {
+		return false
+	}
+	return p.commitment == core.Committed || nowMs-p.atMs < aging.Scale(maxPrefixAge).Milliseconds()
 }
 
 // setAside writes at most one set-aside copy. Every such copy runs to the end of the log, so the one that starts earlier covers both the prefix and the
-// tail. A swap can decline many times while the log grows, so it leaves out a prefix that an earlier attempt has set aside. The tail is always written again.
-// A swap that has set it aside fails only if the leader changes, and by the next attempt the copy may be about to expire, or may lack a repaired range.
+// tail. A swap can decline many times while the log grows, so it leaves out a prefix that an earlier attempt has set aside. The tail is always written again,
+// because an earlier set-aside file may be about to expire or may lack a repaired range.
 func (c *consumerCopy) setAside() error {
 	r, l := c.r, c.r.p.Log()
 	highWatermark := l.HighWatermark()
@@ -145,7 +160,7 @@ func (c *consumerCopy) setAside() error {
 	if err != nil {
 		return err
 	}
-	if done := r.prefixAside.Load(); done != nil && done.log == l && done.end >= min(c.log.LogStart(), l.HighWatermark()) {
+	if r.prefixAside.Load().covers(l, min(c.log.LogStart(), l.HighWatermark()), prefix.Commitment, r.nowMs()) {
 		prefix = core.Discard{}
 	}
 	var tail core.Discard
@@ -164,7 +179,7 @@ func (c *consumerCopy) setAside() error {
 		return err
 	}
 	if prefix.Commitment != core.Uncommitted {
-		r.prefixAside.Store(&preservedPrefix{l, highWatermark})
+		r.prefixAside.Store(&preservedPrefix{l, highWatermark, lost.Commitment, r.nowMs()})
 	}
 	return nil
 }
