@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -20,11 +21,8 @@ import (
 // mark in every log directory detects that at startup, even if metadata.log.dir is a separate volume that was restored
 // together with its own mark (docs/internals/formats/recovery.md).
 
-const (
-	markFile = "kvorum-metadata-mark"
-	// markInterval bounds how far the mark lags after a crash. A copy that is more recent than the mark is not detected.
-	markInterval = 5 * time.Second
-)
+// markInterval bounds how far the mark lags after a crash. A copy that is more recent than the mark is not detected.
+const markInterval = 5 * time.Second
 
 // metadataMark is an offset up to which the metadata log of a combined node was durable.
 type metadataMark struct {
@@ -54,7 +52,7 @@ func (c *controllerRole) checkMark(mark, end kafka.Offset) error {
 // a start.
 func (n *running) readMark(instance uint64) (end kafka.EpochOffset) {
 	for _, dir := range n.markDirs() {
-		path := filepath.Join(dir, markFile)
+		path := filepath.Join(dir, sidecar.MetadataMark.Name)
 		var mark metadataMark
 		text, err := readall.File(path)
 		if err == nil {
@@ -102,5 +100,5 @@ func (c *controllerRole) writeMark(dir string, end kafka.EpochOffset) error {
 	if _, err := nodedir.ReadMeta(dir); err != nil {
 		return err
 	}
-	return nodedir.WriteJSON(filepath.Join(dir, markFile), metadataMark{Instance: c.instance, EndOffset: end.Offset, Epoch: end.Epoch})
+	return nodedir.WriteJSON(filepath.Join(dir, sidecar.MetadataMark.Name), metadataMark{Instance: c.instance, EndOffset: end.Offset, Epoch: end.Epoch})
 }

@@ -5,7 +5,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// Guard returns the verification guard with which a transactional batch must be appended (storage.Log.Guard). An error becomes the Produce error for
+// Guard returns the verification guard with which a transactional batch must be appended (storage.Producers.Guard). An error becomes the Produce error for
 // the batch.
 func (ps *Partitions) Guard(tp kafka.TopicPartition, id kafka.TopicID, b producer.GuardRequest) (kafka.Guard, error) {
 	p, err := ps.find(tp, id)

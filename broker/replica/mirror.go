@@ -4,7 +4,6 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/errcode"
@@ -91,5 +90,5 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 
 // mayHaveBeenRecopied reports whether a mirror may have replaced the partition's log with one that starts earlier. A tiered log is never copied again.
 func (p *Partition) mayHaveBeenRecopied() bool {
-	return p.Log().Tiering().State() == tier.Local && p.owner.EverMirrored(p.topicID, p.name.Partition)
+	return p.Log().Tiering().IsLocal() && p.owner.EverMirrored(p.topicID, p.name.Partition)
 }

@@ -238,13 +238,17 @@ func (p *Partition) refuseTiered(a assignment, im *image.Image) {
 }
 
 // refused reports whether the replica is offline because its topic is tiered.
-func (p *Partition) refused() bool { return p.fault() == error(errTiered) }
+func (p *Partition) refused() bool { return isRefusal(p.fault()) }
+
+func isRefusal(fault error) bool {
+	return fault == error(errTiered) //nolint:errorlint // errors.Is would match every error with the same code.
+}
 
 // endRefusal allows a replica that refuseTiered took offline to take a role again. The caller must hold openMu.
 func (p *Partition) endRefusal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.gone == error(errTiered) {
+	if isRefusal(p.gone) {
 		p.gone = nil
 	}
 }

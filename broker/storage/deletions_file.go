@@ -11,7 +11,6 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/sidecar"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -187,7 +186,7 @@ func (d *Deletions) saveStart(start kafka.Offset) error {
 
 // saveStartIfTiered calls saveStart if the log may be tiered.
 func (d *Deletions) saveStartIfTiered(start kafka.Offset) error {
-	if d.log.tiering.State() == tier.Local {
+	if d.log.tiering.IsLocal() {
 		return nil
 	}
 	return d.saveStart(start)

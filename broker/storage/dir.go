@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync/atomic"
 
 	"kvorum/broker/storage/checkpoint"
@@ -163,4 +164,24 @@ func (d *partitionDir) countRebuild() {
 	if d.rebuilds != nil {
 		d.rebuilds.Add(1)
 	}
+}
+
+// SizeIn returns the total size of the segment files in a partition directory, without opening the log.
+func SizeIn(fs vfs.FS, path string) (int64, error) {
+	names, err := fs.List(path)
+	if err != nil {
+		return 0, err
+	}
+	var size int64
+	for _, name := range names {
+		if !strings.HasSuffix(name, logfile.Log) {
+			continue
+		}
+		info, err := fs.Stat(fs.PathJoin(path, name))
+		if err != nil {
+			return size, err
+		}
+		size += info.Size()
+	}
+	return size, nil
 }

@@ -13,7 +13,6 @@ import (
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/sidecar"
-	"kvorum/broker/storage/tier"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -199,7 +198,7 @@ func (l *Log) Config() LogConfig { return l.config.Load().LogConfig }
 
 // SetConfig replaces the config, effective from the next append.
 func (l *Log) SetConfig(c LogConfig) {
-	wasTiered := l.tiering.State() != tier.Local
+	wasTiered := !l.tiering.IsLocal()
 	l.storeConfig(c)
 	if wasTiered {
 		l.tiering.Reconcile()

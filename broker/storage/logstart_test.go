@@ -227,7 +227,7 @@ func TestDisablingRetainsLogStart(t *testing.T) {
 			x.retain()
 			x.wantStarts(0, 20)
 			if !x.tiering.State().LacksPrefix() || x.tiering.State() == tier.Stranded {
-				t.Errorf("got LacksPrefix %t and HasUnreadablePrefix %t", x.tiering.State().LacksPrefix(), x.tiering.State() == tier.Stranded)
+				t.Errorf("got the state %d", x.tiering.State())
 			}
 			x.must(x.deletions.AdvanceDurably(20))
 			x.wantRead(0, errcode.OffsetOutOfRange)

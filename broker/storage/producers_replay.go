@@ -8,7 +8,6 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
@@ -53,11 +52,10 @@ func (p *Producers) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	if all := *l.segments.Load(); len(all) > 0 {
 		start = min(all[0].base, until)
 	}
-	tiered := l.tiering.State() != tier.Local
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Clear(start)
-	if open, ok := l.dir.manifest.OpenTransactions(start); ok && tiered {
+	if open, ok := l.dir.manifest.OpenTransactions(start); ok && !l.tiering.IsLocal() {
 		p.state.Load(open, start)
 	}
 	return start, nil

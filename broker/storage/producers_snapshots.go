@@ -7,7 +7,6 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -18,7 +17,7 @@ func (p *Producers) canReplayFrom(at kafka.Offset, entries []producer.Entry) boo
 	if !slices.ContainsFunc(entries, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset }) {
 		return true
 	}
-	return (at >= p.log.deletions.state.Load().Purge.End || p.log.tiering.State() != tier.Local) && !p.wasShortened(at)
+	return (at >= p.log.deletions.state.Load().Purge.End || !p.log.tiering.IsLocal()) && !p.wasShortened(at)
 }
 
 // wasShortened reports whether a segment has lost its first batches because they are below the log start offset.

@@ -6,7 +6,6 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -72,7 +71,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		}
 		end := l.LogEnd()
 		if start := l.LogStart(); from < start || from > end || i < 0 {
-			if from >= start && from <= end && l.tiering.State() != tier.Local {
+			if from >= start && from <= end && !l.tiering.IsLocal() {
 				return Slice{}, l.errMoved(from)
 			}
 			return Slice{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is outside the range %d to %d", from, l.options.Partition, start, end)

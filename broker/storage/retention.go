@@ -32,7 +32,7 @@ func (l *Log) DeleteOldSegments(nowMs int64) ([]string, error) {
 	if err := l.tiering.leave(); err != nil {
 		return nil, l.fail(err)
 	}
-	if l.tiering.State() != tier.Local {
+	if !l.tiering.IsLocal() {
 		return l.tiering.applyLocalRetention(nowMs)
 	}
 	return l.deleteLocalSegments(l.countProven(*l.segments.Load()))
@@ -95,7 +95,7 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 	if upTo < l.LogEnd() {
 		limit = min(limit, floor(all, upTo))
 	}
-	if l.tiering.State() != tier.Local || limit <= proven {
+	if !l.tiering.IsLocal() || limit <= proven {
 		return 0, 0, nil
 	}
 	if n, err = policy.CountExpired(segmentAges{l, all[proven:]}, limit-proven, nowMs); n == 0 || err != nil {
@@ -194,7 +194,7 @@ func (l *Log) expireSegments(x Expiry, permit deletion.Permit) ([]string, error)
 // usually inside the first segment, because the segments of replicas end at different offsets.
 func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 	young := noRecord
-	if x.policy.Ms >= 0 && l.tiering.State() == tier.Local {
+	if x.policy.Ms >= 0 && l.tiering.IsLocal() {
 		var err error
 		if young, err = l.OffsetForTimestamp(permit.NowMs - x.policy.Ms); err != nil {
 			return err
@@ -219,7 +219,7 @@ func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 // expiredBelow reports whether all records below an offset have expired. young is the first record that the time limit retains, or NoOffset. l.appending
 // must be held.
 func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.Offset, nowMs int64) (bool, error) {
-	if l.tiering.State() != tier.Local { // Only the leader's remote retention knows the remote records.
+	if !l.tiering.IsLocal() { // Only the leader's remote retention knows the remote records.
 		return false, nil
 	}
 	if later, err := l.sizeFrom(at); err != nil || policy.ExceededBy(later) {

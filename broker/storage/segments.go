@@ -3,12 +3,9 @@ package storage
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"kvorum/broker/storage/internal/filecache"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // rename adds a suffix to the names of the segment's files.
@@ -23,26 +20,6 @@ func (s *segment) rename(suffix string) error {
 
 // FirstSegmentBase returns the base offset of the first segment. It acquires no lock.
 func (l *Log) FirstSegmentBase() kafka.Offset { return (*l.segments.Load())[0].base }
-
-// SizeIn returns the total size of the segment files in a partition directory, without opening the log.
-func SizeIn(fs vfs.FS, path string) (int64, error) {
-	names, err := fs.List(path)
-	if err != nil {
-		return 0, err
-	}
-	var size int64
-	for _, name := range names {
-		if !strings.HasSuffix(name, logfile.Log) {
-			continue
-		}
-		info, err := fs.Stat(fs.PathJoin(path, name))
-		if err != nil {
-			return size, err
-		}
-		size += info.Size()
-	}
-	return size, nil
-}
 
 // sizedSegment identifies a segment and its size, to detect that it was replaced or truncated.
 type sizedSegment struct {

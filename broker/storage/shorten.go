@@ -8,7 +8,6 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -38,7 +37,7 @@ func (x Excess) worthwhile() bool { return x.Bytes >= max(minFreed, x.Rest) }
 // cannot be determined now. To delete the prefix, obtain a permit, and call PrepareShorten and then Shorten. A tiered log has no excess,
 // because only the leader's remote retention may advance its log start offset.
 func (l *Log) FindExcess(nowMs int64) (x Excess, ok bool) {
-	if l.tiering.State() != tier.Local {
+	if !l.tiering.IsLocal() {
 		return Excess{}, false
 	}
 	x, err := l.measureExcess(nowMs)
@@ -142,7 +141,7 @@ func (l *Log) PrepareShorten(x Excess, permit deletion.Permit) (Excess, error) {
 	}
 	l.appending.Lock()
 	defer l.appending.Unlock()
-	if !l.stands(x.selection) || l.tiering.State() != tier.Local {
+	if !l.stands(x.selection) || !l.tiering.IsLocal() {
 		return x, ErrRewriteAborted
 	}
 	return x, l.deletions.expireBelow(x.start, x.policy, permit)

@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/deletion"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
@@ -14,20 +13,26 @@ import (
 // The log start offset moves only in this file. A higher offset hides records, and other replicas follow it and delete theirs. Each way to raise it
 // therefore leaves evidence, and other replicas follow only the part of the offset that has a proof (ProvenStart).
 //
-//	Cause                                     Function         Limit                   Evidence
-//	A DeleteRecords request                   DeleteRecordsTo  The high watermark      A proof of the request
-//	Any deletion by a tiered log's leader     AdvanceDurably   The high watermark      That proof, after a flush of the earlier records
-//	Retention, with a permit                  expireBelow      The expired records     A proof, unless a full disk cannot wait for a controller
-//	Another replica's proof                   Learn            The shared history      That proof. Without one, the offset is only a claim.
-//	A move to another log directory           CopyFrom         The high watermark      The proofs of the source
-//	The refutation of tier.Presumed           raiseUnproven    The first segment       None. The records are already gone.
+//	Cause                          Function         Tier state          Limit                Evidence
+//	A DeleteRecords request        DeleteRecordsTo  Local               The high watermark   A proof of the request
+//	The same, or remote retention  AdvanceDurably   Not Local           The high watermark   That proof, after a flush of the earlier records
+//	Retention, with a permit       expireBelow      Local or Stranded   The expired records  A proof, unless a full disk cannot wait for a controller
+//	Another replica's proof        Learn            Any                 The shared history   That proof. Without one, the offset is only a claim.
+//	A log directory move           CopyFrom         Any                 The high watermark   The proofs of the source
+//	A refuted presumption          raiseUnproven    Presumed            The first segment    None. The records are already gone.
+//
+// Retention covers expired segments, the shortening of a segment on a full disk, another replica's claim whose records have all expired here, and the
+// remote records of a stranded log.
 //
 // All of them end in change. A tiered log first makes its start file durable, because nothing else could tell it where its remote records start. The
 // deletion state is then renamed, and only then is the offset published.
 //
 // The offset can also fall, or be replaced, if the records themselves are removed. A truncation below it calls withdraw before it changes a segment,
 // lowerStart when the log has its new end, and storeLoweredStart once that is durable. Until the last step, a crash leaves the old offset, so deleted records
-// never reappear. A log that restarts empty at another offset, and a log that is being opened (package recovery), call setStart.
+// never reappear. A failed truncation restores the old offset for the same reason.
+//
+// Two cases set the offset directly, with setStart. A log that restarts empty takes the leader's offset. A log that is being opened takes the offset from
+// package recovery, but starts at its first segment unless the earlier records are in remote storage.
 
 // Deletions owns the log start offset and the deletion state of a log: what was deleted and why, what compaction has purged, and the log's part in a
 // disagreement with other replicas. Package deletion has the rules. Unless a field says otherwise, Log.appending guards it.
@@ -96,7 +101,7 @@ func (d *Deletions) AdvanceDurably(to kafka.Offset) error {
 			return err
 		}
 	}
-	_, err := d.deleteRecords(to, l.tiering.State() != tier.Local)
+	_, err := d.deleteRecords(to, !l.tiering.IsLocal())
 	return err
 }
 

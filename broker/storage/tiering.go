@@ -27,13 +27,18 @@ type Tiering struct {
 	needsSnapshot atomic.Bool
 }
 
-// State returns the log's state. It acquires none of the log's locks.
-func (t *Tiering) State() tier.State {
+// State returns the log's state. It acquires none of the log's locks, but may call Owner.ConfirmsUntiered.
+func (t *Tiering) State() tier.State { return t.facts().State(t.log.owner.ConfirmsUntiered) }
+
+// IsLocal reports whether the state is tier.Local. It never calls the owner.
+func (t *Tiering) IsLocal() bool { return t.facts().Local() }
+
+func (t *Tiering) facts() tier.Facts {
 	l, c := t.log, t.log.config.Load()
 	return tier.Facts{
 		Enabled: c.EnablesTiering(), Disabled: c.DisablesTiering(), Presumed: t.presumed.Load(), TopicKnown: l.TopicConfirmed(),
 		StartFile: l.deletions.savedStart() != kafka.NoOffset, Prefix: l.LocalStart() > l.LogStart(),
-	}.State(l.owner.ConfirmsUntiered)
+	}
 }
 
 // Reconcile performs the transitions that the config or newly confirmed metadata call for. Retention checks also do this.
@@ -115,4 +120,15 @@ func (t *Tiering) expireStranded(nowMs int64) error {
 		"from", int64(l.LogStart()), "to", int64(l.LocalStart()))
 	defer l.RequestFlush()
 	return l.deletions.expireBelow(l.LocalStart(), c.Retention(), deletion.Permit{NowMs: nowMs, Confirmed: true})
+}
+
+// Outline returns the part of Layout that a remote read needs: the offsets, the leader epochs, and the base offset of the first segment, which is the
+// only one that it lists. Unlike Layout, it does not wait for appends and reads no file. The result is consistent unless the log is truncated during the
+// call.
+func (t *Tiering) Outline() tier.Layout {
+	l := t.log
+	// Each offset is read before the ones that bound it from above. The epochs are read after the end and before the start, so that they cover both.
+	outline := tier.Layout{Segments: []tier.LocalSegment{{Base: l.FirstSegmentBase()}}, LastStable: l.LastStable(), End: l.LogEnd()}
+	outline.Epochs, outline.Start = l.epochs.All(), l.LogStart()
+	return outline
 }

@@ -173,14 +173,3 @@ func (s *SealedSegment) readIndexes() (err error) {
 	s.TimeIndex, err = s.segment.times.Export(s.End)
 	return err
 }
-
-// Outline returns the part of Layout that a remote read needs: the offsets, the leader epochs, and the base offset of the first segment, which is the
-// only one that it lists. Unlike Layout, it does not wait for appends and reads no file. The result is consistent unless the log is truncated during the
-// call.
-func (t *Tiering) Outline() tier.Layout {
-	l := t.log
-	// Each offset is read before the ones that bound it from above. The epochs are read after the end and before the start, so that they cover both.
-	outline := tier.Layout{Segments: []tier.LocalSegment{{Base: l.FirstSegmentBase()}}, LastStable: l.LastStable(), End: l.LogEnd()}
-	outline.Epochs, outline.Start = l.epochs.All(), l.LogStart()
-	return outline
-}

@@ -107,7 +107,7 @@ func (t *Tiering) Restart(r RemoteStart) error {
 	}
 	epochs, err := r.parse()
 	if err != nil {
-		return fmt.Errorf("restart log %s at offset %d: %w: %v", t.log.options.Partition, r.End, ErrInvalidRemoteStart, err)
+		return fmt.Errorf("restart log %s at offset %d: %w: %w", t.log.options.Partition, r.End, ErrInvalidRemoteStart, err)
 	}
 	r.LogStart, epochs = t.retainStart(r.LogStart, epochs)
 	return t.log.restart(r.LogStart, r.End, func() error { return t.restartFrom(r, epochs) })

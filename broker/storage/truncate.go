@@ -6,7 +6,6 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -233,7 +232,7 @@ func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.dropAll(); err != nil {
 		return err
 	}
-	if err := l.epochs.clear(l.tiering.State() != tier.Local); err != nil {
+	if err := l.epochs.clear(!l.tiering.IsLocal()); err != nil {
 		return err
 	}
 	if err := l.deletions.saveStartIfTiered(at); err != nil {

@@ -44,7 +44,7 @@ func TestRetentionAfterTieringConfigsWereRemoved(t *testing.T) {
 			}
 			x.wantStarts(c.start, c.localStart)
 			if want := c.start == 0 && !c.oldImage && !c.deleted; x.tiering.State() == tier.Stranded != want || x.tiering.State() != tier.Local != (c.start == 0) {
-				t.Errorf("got HasUnreadablePrefix %t and MayBeTiered %t", x.tiering.State() == tier.Stranded, x.tiering.State() != tier.Local)
+				t.Errorf("got the state %d", x.tiering.State())
 			}
 		})
 	}

@@ -59,7 +59,7 @@ type PartitionID int32
 // ProducerID identifies one producer session. The controllers allocate producer IDs in blocks.
 type ProducerID int64
 
-// Guard is a verification token that allows a producer to start a transaction in a partition's log (storage.Log.Guard). The caller presents it when
+// Guard is a verification token that allows a producer to start a transaction in a partition's log (storage.Producers.Guard). The caller presents it when
 // appending the transaction's first batch. 0 means no token, and the log then skips the check.
 type Guard int64
 

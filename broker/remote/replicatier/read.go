@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	remotecore "kvorum/broker/remote/core"
 	"kvorum/broker/remote/reader"
 	replicacore "kvorum/broker/replica/core"
 	"kvorum/broker/storage"
@@ -19,7 +18,7 @@ import (
 // Read implements replica.Tier.
 func (r *Replica) Read(q replicacore.RemoteRead) (records []byte, aborted []storage.AbortedTransaction, retryFrom kafka.Offset, err error) {
 	l := r.Log()
-	layout := remotecore.LogOf(l.Tiering().Outline())
+	layout := outline(l)
 	if q.Offset < layout.Start {
 		return nil, nil, q.Offset, nil
 	}
@@ -66,7 +65,7 @@ func batchesBelow(records []byte, upTo kafka.Offset) []byte {
 // segments in the meantime, it also searches their offsets remotely.
 func (r *Replica) OffsetForTimestamp(ctx context.Context, timestampMs int64) (storage.TimestampOffset, error) {
 	for searched := kafka.Offset(0); ; {
-		layout := remotecore.LogOf(r.Log().Tiering().Outline())
+		layout := outline(r.Log())
 		localStart := layout.LocalStart()
 		if layout.Start = max(layout.Start, searched); layout.Start < localStart {
 			if record, found, err := r.tiers.reader.OffsetForTimestamp(ctx, r.id(), layout, timestampMs); found || err != nil {
@@ -88,7 +87,7 @@ func (r *Replica) OffsetOfMaxTimestamp(ctx context.Context) (storage.TimestampOf
 		return local, err
 	}
 	// The outline follows the local search, so the remote search covers the segments that local retention has deleted in the meantime.
-	record, err := r.tiers.reader.MaxTimestamp(ctx, r.id(), remotecore.LogOf(r.Log().Tiering().Outline()), local)
+	record, err := r.tiers.reader.MaxTimestamp(ctx, r.id(), outline(r.Log()), local)
 	return record, r.searchError(ctx, err)
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/repair"
 	repaircore "kvorum/broker/repair/core"
@@ -20,7 +19,7 @@ func (r *Replica) RepairSource() repair.Source {
 func (r *Replica) readBucket(ctx context.Context, from kafka.Offset, maxBytes int) (repair.Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.tiers.client.Fetch.Timeout)
 	defer cancel()
-	layout := core.LogOf(r.Log().Tiering().Outline())
+	layout := outline(r.Log())
 	end, loaded := r.tiers.reader.CopiedEnd(r.id(), layout)
 	if !loaded {
 		return repair.Reply{}, errors.New("the list of remote segments is not loaded yet")

@@ -66,7 +66,7 @@ func (r *Replica) id() core.Partition {
 
 // CopiedEnd implements replica.Tier.
 func (r *Replica) CopiedEnd() kafka.Offset {
-	if end, loaded := r.tiers.reader.CopiedEnd(r.id(), core.LogOf(r.Log().Tiering().Outline())); loaded {
+	if end, loaded := r.tiers.reader.CopiedEnd(r.id(), outline(r.Log())); loaded {
 		return end
 	}
 	return kafka.NoOffset
@@ -87,3 +87,6 @@ func lastEpochOf(segment core.Segment) kafka.LeaderEpoch {
 	}
 	return kafka.NoEpoch
 }
+
+// outline returns what a remote read needs to know about a log.
+func outline(l *storage.Log) core.Log { return core.LogOf(l.Tiering().Outline()) }

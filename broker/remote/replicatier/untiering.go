@@ -9,7 +9,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/broker/remote/core"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -34,7 +33,7 @@ const maxConcurrentDeletions = 8
 
 // Reconsider implements replica.Tier. It hands a leader that lacks its prefix to Tiers.Run.
 func (r *Replica) Reconsider() {
-	if l := r.Log(); l == nil || l.Tiering().State() == tier.Local {
+	if l := r.Log(); l == nil || l.Tiering().IsLocal() {
 		return
 	}
 	// The leader and the config must come from the same image, because one image can both elect this broker and disable tiered storage.

@@ -6,7 +6,6 @@ import (
 	"maps"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 )
@@ -114,7 +113,7 @@ func (e *logEntry) offset(name string) kafka.Offset {
 		}
 		return kafka.NoOffset
 	}
-	if start := l.LogStart(); start > l.FirstSegmentBase() || l.Tiering().State() != tier.Local {
+	if start := l.LogStart(); start > l.FirstSegmentBase() || !l.Tiering().IsLocal() {
 		return start
 	}
 	return kafka.NoOffset

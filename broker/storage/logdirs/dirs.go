@@ -39,9 +39,9 @@ type Options struct {
 	OpenFiles int
 	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
 	Config func(topic string) storage.LogConfig
-	// ProducerReset implements storage.Options.ProducerReset for each log. It may be nil.
+	// ProducerReset implements storage.Owner.ProducerReset for each log. It may be nil.
 	ProducerReset func(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
-	// EverMirrored implements storage.Options.EverMirrored for each log. It must be set if ProducerReset is.
+	// EverMirrored implements storage.Owner.EverMirrored for each log. It may be nil.
 	EverMirrored func(kafka.TopicID, kafka.PartitionID) bool
 	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
 	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.

@@ -6,7 +6,6 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -217,7 +216,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 			return l, fmt.Errorf("finish the move of %s: %w", p, err)
 		}
 	}
-	if copied := f.log.Load(); l != nil && copied != nil && e.parent != f.parent && l.Tiering().State() != tier.Local && copied.LogStart() > l.LogStart() {
+	if copied := f.log.Load(); l != nil && copied != nil && e.parent != f.parent && !l.Tiering().IsLocal() && copied.LogStart() > l.LogStart() {
 		return l, fmt.Errorf("finish the move of %s: the future log starts at offset %d, which would delete the remote records from offset %d",
 			p, copied.LogStart(), l.LogStart())
 	}
@@ -270,7 +269,7 @@ func (d *Dirs) completeFuture(f *logEntry) error {
 		return err
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
-	f.hasStart = l.Tiering().State() != tier.Local
+	f.hasStart = !l.Tiering().IsLocal()
 	d.clearPending(l)
 	f.log.Store(nil)
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart} {

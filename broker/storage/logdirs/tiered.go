@@ -26,7 +26,7 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 			return
 		}
 		for _, e := range d.listAll(nil) {
-			if l := e.log.Load(); l != nil && l.Tiering().State() != tier.Local {
+			if l := e.log.Load(); l != nil && !l.Tiering().IsLocal() {
 				l.Tiering().Reconcile()
 			}
 		}
@@ -101,7 +101,7 @@ func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
 	var all []candidate
 	for _, e := range d.list(func(e *logEntry) bool {
 		l := e.log.Load()
-		return e.parent.disk == disk && l != nil && l.Tiering().State() != tier.Local
+		return e.parent.disk == disk && l != nil && !l.Tiering().IsLocal()
 	}) {
 		if l := e.log.Load(); l != nil {
 			var writtenMs int64

@@ -6,6 +6,7 @@ import (
 )
 
 // All lists every kind of file, in the order of this table. docs/internals/formats/broker-files.md is generated from it.
+// docs/internals/formats/checksums.md covers the loss of the files that Apache Kafka also has.
 var All []*File
 
 func define(f File) *File {

@@ -29,7 +29,7 @@
 //	Discarding, Stranded  The replica is replaced with a copy that has the prefix.     Local
 //	Leaving               A retention check removes the start file.                    Local
 //	Unconfirmed or later  The config enables tiered storage again.                     Tiered
-//	Leaving or later      The broker is no longer sure that its metadata is current.   Unconfirmed
+//	Leaving or later      The broker restarts, and its metadata is not confirmed yet.  Unconfirmed
 //
 // broker/storage/tiering.go decides presumptions and removes the start file. Any deletion or local retention check of a tiered log creates it.
 //
@@ -77,18 +77,21 @@ type Facts struct {
 	TopicKnown bool
 }
 
+// Local reports whether the state is Local, which never depends on the metadata.
+func (f Facts) Local() bool { return !f.Enabled && !f.StartFile && !f.Presumed }
+
 // State returns the state that follows from the facts. confirmsUntiered reports whether up-to-date metadata shows that the topic is not tiered. It is called
 // only for a log that was tiered, so the other logs pay nothing for it.
 func (f Facts) State(confirmsUntiered func() bool) State {
 	switch {
+	case f.Local():
+		return Local
 	case f.Presumed:
 		return Presumed
 	case f.Enabled && f.StartFile:
 		return Tiered
 	case f.Enabled:
 		return Entering
-	case !f.StartFile:
-		return Local
 	case f.Prefix && !f.TopicKnown || !confirmsUntiered():
 		return Unconfirmed
 	case !f.Prefix:

@@ -138,7 +138,7 @@ func insertAdvice(err error) string {
 		}
 	}
 	text += printable.Escape(rest)
-	if advising, ok := err.(advice.Advising); ok {
+	if advising, ok := err.(advice.Advising); ok { //nolint:errorlint // The wrapped errors have been handled above.
 		text = appendAdvice(text, Command(advising.Advice()))
 	}
 	return text
