@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/kafka"
 	"kvorum/migration"
+	"kvorum/protocol/fetch"
 )
 
 const (
@@ -128,16 +130,8 @@ func fetchMagics(ctx context.Context, client *kgo.Client, requested []firstBatch
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = 0, 0, formatBytes*partitionsPerFormatFetch, -1
 	names := map[[16]byte]string{}
 	for _, p := range requested {
-		if n := len(req.Topics); n == 0 || req.Topics[n-1].Topic != p.topic {
-			topic := kmsg.NewFetchRequestTopic()
-			topic.Topic, topic.TopicID = p.topic, p.id
-			req.Topics = append(req.Topics, topic)
-			names[p.id] = p.topic
-		}
-		partition := kmsg.NewFetchRequestTopicPartition()
-		partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = p.partition, p.offset, formatBytes
-		last := &req.Topics[len(req.Topics)-1]
-		last.Partitions = append(last.Partitions, partition)
+		partition := fetch.Add(req, fetch.Key{TopicPartition: kafka.TopicPartition{Topic: p.topic, Partition: kafka.PartitionID(p.partition)}, TopicID: p.id})
+		partition.FetchOffset, partition.PartitionMaxBytes, names[p.id] = p.offset, formatBytes, p.topic
 	}
 	resp, err := req.RequestWith(ctx, client.Broker(int(requested[0].leader)))
 	if err != nil {

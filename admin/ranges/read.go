@@ -16,6 +16,8 @@ import (
 	"kvorum/admin/internal/rawfetch"
 	"kvorum/admin/internal/rawoffsets"
 	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
+	"kvorum/protocol/fetch"
 	"kvorum/protocol/listoffsets"
 )
 
@@ -143,11 +145,10 @@ func (r *rangeRead) fetch(ctx context.Context, leader int32, ranges []*pendingRa
 ) {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.SessionEpoch = fetchWaitMillis, 1, responseBytes, -1 // no fetch session
-	req.IsolationLevel, req.Topics = isolationLevel(r.committed), []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: r.id}}
+	req.IsolationLevel = isolationLevel(r.committed)
 	for _, p := range ranges {
-		one := kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = p.Partition, p.From, p.bytes
-		req.Topics[0].Partitions = append(req.Topics[0].Partitions, one)
+		one := fetch.Add(req, fetch.Key{TopicPartition: kafka.TopicPartition{Topic: r.topic, Partition: kafka.PartitionID(p.Partition)}, TopicID: r.id})
+		one.FetchOffset, one.PartitionMaxBytes = p.From, p.bytes
 	}
 	response, err := r.request(ctx, leader, req)
 	if err != nil {

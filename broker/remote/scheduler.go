@@ -3,12 +3,14 @@ package remote
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"sync"
 	"time"
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
 
@@ -243,10 +245,10 @@ func (s *scheduler) finish(r taskResult) {
 		if errors.Is(r.err, tasks.ErrDefaultsDiffer) { // This lasts until an operator acts.
 			limit = maxBackoff
 		}
-		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), limit))
+		w.retryAt = now.Add(backoff.Schedule{Initial: minBackoff, Max: limit}.Jittered(w.failures+1, rand.Float64()))
 		w.err, w.failures = r.err, w.failures+1
 	default:
-		w.retryAt = now.Add(min(minBackoff<<min(w.failures, 10), maxBackoff))
+		w.retryAt = now.Add(backoff.Schedule{Initial: minBackoff, Max: maxBackoff}.Jittered(w.failures+1, rand.Float64()))
 		w.err, w.failures = r.err, w.failures+1
 		s.cfg.Logger.Warn("tiered storage task failed and will be retried", "partition", r.partition.name.TopicPartition.String(), "error", r.err)
 		s.prober.checkNow()

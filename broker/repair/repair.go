@@ -71,7 +71,7 @@ type segmentKey struct {
 type progress struct {
 	verdicts map[kafka.Offset]Verdict // by the first offset of the corrupt range
 	retryAt  time.Time
-	backoff  time.Duration
+	failures int
 }
 
 // New returns a Repairer that does nothing until Run is called.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 )
@@ -26,11 +27,12 @@ func (r *Repairer) trySnapshot(ctx context.Context, l *storage.Log) {
 	r.cfg.Log.Warn("cannot restore producer snapshot, will retry", "partition", l.Partition().String(), "error", err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	backoff := scanInterval
+	failures := 1
 	if p := r.segments[snapshotKey(l)]; p != nil {
-		backoff = min(2*p.backoff, maxBackoff)
+		failures += p.failures
 	}
-	r.segments[snapshotKey(l)] = &progress{backoff: backoff, retryAt: r.cfg.Clock.Now().Add(backoff)}
+	pause := backoff.Schedule{Initial: scanInterval, Max: maxBackoff}.Delay(failures)
+	r.segments[snapshotKey(l)] = &progress{failures: failures, retryAt: r.cfg.Clock.Now().Add(pause)}
 }
 
 // CannotRestoreSnapshot reports whether a log still needs the producer snapshot of its remote records after a failed attempt.

@@ -13,6 +13,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/fetch"
 )
 
 // Source is another replica of a partition, or the bucket.
@@ -45,11 +46,11 @@ const tagRangeRead = 20018
 
 // NewRangeRead returns the request for a range read. The receiver first verifies the range, even if it is not committed.
 func NewRangeRead(topic kafka.TopicID, tp kafka.TopicPartition, from kafka.Offset, maxBytes int) *kmsg.FetchRequest {
-	req, t, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	p.Partition, p.FetchOffset, p.PartitionMaxBytes = int32(tp.Partition), int64(from), int32(maxBytes)
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.MaxBytes = -1, int32(maxBytes)
+	p := fetch.Add(req, fetch.Key{TopicPartition: tp, TopicID: topic})
+	p.FetchOffset, p.PartitionMaxBytes = int64(from), int32(maxBytes)
 	p.UnknownTags.Set(tagRangeRead, nil)
-	t.Topic, t.TopicID, t.Partitions = tp.Topic, topic, []kmsg.FetchRequestTopicPartition{p}
-	req.ReplicaID, req.MaxBytes, req.Topics = -1, int32(maxBytes), []kmsg.FetchRequestTopic{t}
 	return req
 }
 

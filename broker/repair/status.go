@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/repair/core"
 	"kvorum/broker/storage"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
 
@@ -198,10 +199,11 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 	case len(verdicts) == 0:
 		delete(r.segments, key)
 	case committed:
-		p.backoff, p.retryAt = 0, now
+		p.failures, p.retryAt = 0, now
 	default:
-		p.backoff = min(max(2*p.backoff, scanInterval/2), maxBackoff)
-		p.retryAt = now.Add(max(p.backoff, time.Duration(a.fetched/retryBytesPerSecond)*time.Second))
+		p.failures++
+		pause := backoff.Schedule{Initial: scanInterval / 2, Max: maxBackoff}.Delay(p.failures)
+		p.retryAt = now.Add(max(pause, time.Duration(a.fetched/retryBytesPerSecond)*time.Second))
 	}
 	return first
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/protocol/fetch"
 )
 
 // Gap is an offset range [From, To) that may contain no records.
@@ -74,12 +77,8 @@ func (g *Gap) Request(at int64) *kmsg.FetchRequest {
 	if g.Committed {
 		req.IsolationLevel = 1
 	}
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID = g.Topic, g.ID
-	one := kmsg.NewFetchRequestTopicPartition()
-	one.Partition, one.FetchOffset, one.PartitionMaxBytes = g.Partition, at, gapBytes
-	topic.Partitions = append(topic.Partitions, one)
-	req.Topics = append(req.Topics, topic)
+	one := fetch.Add(req, fetch.Key{TopicPartition: kafka.TopicPartition{Topic: g.Topic, Partition: kafka.PartitionID(g.Partition)}, TopicID: g.ID})
+	one.FetchOffset, one.PartitionMaxBytes = at, gapBytes
 	return req
 }
 

@@ -14,6 +14,7 @@ import (
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/fetch"
 	"kvorum/protocol/listoffsets"
 	"kvorum/protocol/mirror"
 )
@@ -91,11 +92,11 @@ func (r *replica) retry(ctx context.Context, send func(context.Context, kmsg.Req
 
 // fetch implements partitionLog.
 func (r *replica) fetch(ctx context.Context, offset kafka.Offset, committed bool) (records []byte, aborted []mirror.Transaction, _ error) {
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = r.partition, int64(offset), fetchBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.SessionEpoch, req.MinBytes, req.MaxBytes, req.MaxWaitMillis = -1, -1, 1, fetchBytes, int32(fetchWait.Milliseconds())
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.topic, TopicID: r.topicID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	name := kafka.TopicPartition{Topic: r.topic, Partition: kafka.PartitionID(r.partition)}
+	partition := fetch.Add(req, fetch.Key{TopicPartition: name, TopicID: kafka.TopicID(r.topicID)})
+	partition.FetchOffset, partition.PartitionMaxBytes = int64(offset), fetchBytes
 	req.IsolationLevel = isolationLevel(committed)
 	empty := 0
 	err := r.retry(ctx, func(ctx context.Context, leader kmsg.Requestor) error {

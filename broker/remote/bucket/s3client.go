@@ -22,6 +22,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"kvorum/config"
+	"kvorum/internal/backoff"
 	"kvorum/security/awscreds"
 )
 
@@ -127,7 +128,7 @@ func s3Retries(o *retry.StandardOptions) {
 	// The SDK's retry quota would replace the service's error with its own, and its delays would outlast the broker's probe.
 	o.MaxAttempts, o.RateLimiter = requestAttempts, ratelimit.None
 	o.Backoff = retry.BackoffDelayerFunc(func(attempt int, _ error) (time.Duration, error) {
-		return rand.N(min(firstRetryDelay<<max(attempt-1, 0), maxRetryDelay)), nil
+		return rand.N(backoff.Schedule{Initial: firstRetryDelay, Max: maxRetryDelay}.Delay(max(attempt, 1))), nil
 	})
 	// nginx sends 499, and Cloudflare 520.
 	codes := map[int]struct{}{http.StatusRequestTimeout: {}, http.StatusTooManyRequests: {}, 499: {}, 520: {}}

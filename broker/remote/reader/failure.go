@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
 
@@ -21,7 +22,7 @@ const (
 type failure struct {
 	item
 	err     error
-	backoff time.Duration
+	count   int // of consecutive failures
 	retryAt time.Time
 	// offset is the offset at which an invalid batch should have begun.
 	offset kafka.Offset
@@ -43,8 +44,8 @@ func (c *cache) recordFailure(it item, err error) *failure {
 		f = &failure{item: it}
 		c.failures[it.key] = f
 	}
-	f.err, f.backoff = err, min(max(2*f.backoff, minBackoff), maxBackoff)
-	f.retryAt = c.config.Clock.Now().Add(f.backoff)
+	f.err, f.count = err, f.count+1
+	f.retryAt = c.config.Clock.Now().Add(backoff.Schedule{Initial: minBackoff, Max: maxBackoff}.Delay(f.count))
 	return f
 }
 

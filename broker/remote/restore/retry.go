@@ -9,11 +9,14 @@ import (
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/object"
+	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 )
 
-// maxPause is the last pause of a retry. The pauses double, so they add up to about four minutes.
-const maxPause = 128 * time.Second
+// maxRetries limits the retries of one step. Their pauses add up to about four minutes.
+const maxRetries = 8
+
+var retryBackoff = backoff.Schedule{Initial: time.Second, Max: 128 * time.Second}
 
 // permanent lists the errors that a retry cannot resolve.
 var permanent = []error{
@@ -26,11 +29,12 @@ func isPermanent(err error) bool {
 
 // retry repeats an idempotent step after a temporary error. A large survey sends millions of requests over hours, and a failure discards all of its work.
 func (v *survey) retry(ctx context.Context, step func() error) error {
-	for pause := time.Second; ; pause *= 2 {
+	for failures := 1; ; failures++ {
 		err := step()
-		if err == nil || pause > maxPause || ctx.Err() != nil || isPermanent(err) {
+		if err == nil || failures > maxRetries || ctx.Err() != nil || isPermanent(err) {
 			return err
 		}
+		pause := retryBackoff.Delay(failures)
 		v.mu.Lock()
 		v.source.report("retrying in %s: %v", pause, err)
 		v.mu.Unlock()

@@ -101,7 +101,7 @@ func Explain(err error) error {
 }
 
 func isAdvising(err error) bool {
-	_, ok := err.(advice.Advising) //nolint:errorlint // The caller visits the wrapped errors.
+	_, ok := err.(advice.Advising) //nolint:errorlint // Only the advice of the error itself counts.
 	return ok
 }
 
