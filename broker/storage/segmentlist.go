@@ -97,7 +97,10 @@ func (s *segmentList) read(names []string) error {
 	if err != nil {
 		return err
 	}
-	if s.decode(text); s.dropIfStale(names) {
+	if s.decode(text); s.dirty && len(s.bases) == 0 && !s.hasGap {
+		s.dir.logger.Warn("ignoring a corrupt segment list; run `kvorum cluster scrub` to look for lost segments", "partition", s.dir.partition.String())
+	}
+	if s.dropIfStale(names) {
 		return s.dir.RemoveDurably(sidecar.SegmentList.Name) // Open may create a manifest before it replaces the list.
 	}
 	return nil

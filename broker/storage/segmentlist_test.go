@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"syscall"
@@ -28,6 +29,18 @@ func listedLog(t *testing.T, fsys vfs.FS) *Log {
 	must(t, l.Flush())
 	must(t, vfs.SyncDir(fsys, "/"))
 	return l
+}
+
+func TestCorruptSegmentListIsLogged(t *testing.T) {
+	for text, want := range map[string]bool{"version 1\nsegment 0\ncrc 0\n": true, string(new(segmentList).encode()): false} {
+		var logged strings.Builder
+		o := testOptions(t, pebblevfs.NewMem(), "/orders-3")
+		o.DetectLoss, o.Logger = true, slog.New(slog.NewTextHandler(&logged, nil))
+		must(t, sidecar.Dir{FS: o.Files.FS(), Path: o.Dir}.Replace(sidecar.SegmentList, []byte(text)))
+		if mustOpen(t, o); strings.Contains(logged.String(), "corrupt segment list") != want {
+			t.Errorf("the list %q caused the log %q", text, logged.String())
+		}
+	}
 }
 
 func TestLostBatchesAreDetectedAfterPowerLoss(t *testing.T) {

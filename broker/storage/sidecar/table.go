@@ -35,7 +35,7 @@ var (
 	SegmentList = define(File{
 		Name: "00000000000000000000.segments.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Appended, MaxBytes: 1 << 31,
 		Purpose: "The segments that must exist, and the offset from which the log is known to be incomplete.",
-		IfLost:  "The list is written again from the existing segments. The log then counts as complete, and a lost segment looks like a gap from compaction.",
+		IfLost:  "The list is written again, and the log counts as complete. Run `kvorum cluster scrub`, because a lost segment then looks like a gap from compaction.",
 		Others:  Remove,
 	})
 	DeletionState = define(File{
@@ -182,7 +182,7 @@ var (
 	})
 	Reserve = define(File{
 		Name: "kvorum-reserve", Place: InLogDir, Owner: "internal/diskspace", Format: Unchecked, Write: Created,
-		Purpose: "Disk space that the node releases when the disk is full. Each disk has one, and the first is next to the metadata log.",
+		Purpose: "Disk space that the node releases when the disk is full. Each disk has one, in a log directory or with the metadata log.",
 		IfLost:  "The node creates the file again at its next start, if enough space is free. Until then, `kvorum.disk.min.free.bytes` is not enforced.",
 		Others:  Ignore,
 	})

@@ -26,7 +26,7 @@ This page lists the files that a broker adds to Apache Kafka's directory layout,
 **Do not remove the files that end in ` + "`.deleted`" + `.** They have that suffix so that Apache Kafka and earlier releases, which do not update them,
 remove them. The broker removes the files of deleted segments by itself.
 
-"Other programs" means Apache Kafka and the releases that predate a file.
+"Other programs" means Apache Kafka and the releases that predate a file. A controller also has [Raft files](raft-files.md).
 `
 
 func TestPageMatchesTheTable(t *testing.T) {
