@@ -16,17 +16,17 @@ import (
 
 // These types are documented in package protocol/clients.
 type (
-	// Client is the connections and telemetry instances that have the same Identity. See [documents.Client].
+	// Client is the connections and telemetry instances that have the same Identity. See [kvorum/protocol/clients.Client].
 	Client = documents.Client
-	// Identity is the client ID, principal, host and software of a Client. See [documents.Identity].
+	// Identity is the client ID, principal, host and software of a Client. See [kvorum/protocol/clients.Identity].
 	Identity = documents.Identity
-	// Filter selects clients by their Identity. See [documents.Filter].
+	// Filter selects clients by their Identity. See [kvorum/protocol/clients.Filter].
 	Filter = documents.Filter
-	// Activity counts requests, errors, bytes, latency and throttle time. See [documents.Activity].
+	// Activity counts requests, errors, bytes, latency and throttle time. See [kvorum/protocol/clients.Activity].
 	Activity = documents.Activity
-	// Details lists the connections, APIs, errors and instances of a Client. See [documents.Details].
+	// Details lists the connections, APIs, errors and instances of a Client. See [kvorum/protocol/clients.Details].
 	Details = documents.Details
-	// Instance is a client instance with its latest pushed metrics. See [documents.Instance].
+	// Instance is a client instance with its latest pushed metrics. See [kvorum/protocol/clients.Instance].
 	Instance = documents.Instance
 )
 

@@ -49,7 +49,7 @@ func Describe(ctx context.Context, cl connection.Cluster, q guardrail.Query) (*g
 	return d, nil
 }
 
-// Alter makes a change.
+// Alter applies a change to the cluster's guardrails. The active controller validates it, and stores it in the metadata log.
 func Alter(ctx context.Context, c connection.Cluster, change guardrail.Change) error {
 	return queryController(ctx, conn.Of(c), protocol.KeyAlterGuardrails, change.Subject(), change, nil)
 }

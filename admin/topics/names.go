@@ -14,7 +14,7 @@ import (
 	"kvorum/internal/bounded/regex"
 )
 
-// Names is a list of topic names and patterns.
+// Names is a list of topic names and patterns. ParseNames creates one.
 type Names []topicName
 
 // topicName is a name, or a pattern that must match a whole name.

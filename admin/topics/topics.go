@@ -132,7 +132,7 @@ func Describe(ctx context.Context, cl connection.Cluster, names []string) ([]Top
 	return topics, failed
 }
 
-// Lookup describes the named topics, or all topics if names is nil. If only some topics fail, the error is [failure.Failures].
+// Lookup is like Describe, but omits the configs, and returns all topics if names is nil. If only some topics fail, the error is [failure.Failures].
 func Lookup(ctx context.Context, cl connection.Cluster, names []string) ([]Topic, error) {
 	c := conn.Of(cl)
 	if len(names) == 0 {

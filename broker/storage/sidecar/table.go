@@ -35,7 +35,7 @@ var (
 	SegmentList = define(File{
 		Name: "00000000000000000000.segments.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Appended, MaxBytes: 1 << 31,
 		Purpose: "The segments that must exist, and the offset from which the log is known to be incomplete.",
-		IfLost:  "The list is written again, and the log counts as complete. Run `kvorum cluster scrub`, because a lost segment then looks like a gap from compaction.",
+		IfLost:  "The list is written again, and the log counts as complete. A lost segment then looks like a gap from compaction until `kvorum cluster scrub`.",
 		Others:  Remove,
 	})
 	DeletionState = define(File{
