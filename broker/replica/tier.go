@@ -22,7 +22,7 @@ import (
 //   - Its topic is tiered, and the broker has no bucket (Partition.refused). The replica could neither serve those offsets nor apply retention to them,
 //     so it stays offline until the topic is no longer tiered or the broker restarts with a bucket.
 
-// Tier is the remote tier of one partition. It is implemented by tier.Replica. Only Reconsider may be called if HasBucket is false.
+// Tier is the remote tier of one partition. It is implemented by replicatier.Replica. Only Reconsider may be called if HasBucket is false.
 type Tier interface {
 	follower.Tier
 	HasBucket() bool
