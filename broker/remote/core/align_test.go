@@ -97,3 +97,28 @@ func TestLostEpochsAreNotRestoredIfAnotherHistoryWasDeleted(t *testing.T) {
 		t.Errorf("got the source %+v", source)
 	}
 }
+
+// A replica whose first epoch begins after its log start offset is elected before it learns that the former leader has deleted segments.
+func TestDeletedPrefixIsSkippedWithoutItsEpochs(t *testing.T) {
+	for name, c := range map[string]struct {
+		epochs         []kafka.EpochStart
+		deleted        []Segment
+		neverDiscarded bool
+		want           kafka.Offset
+	}{
+		"the first epoch was deleted":    {epochs(3, 50), []Segment{remote(1, 0, 99, 2, 0, 3, 50)}, true, 100},
+		"tiering may have been disabled": {epochs(3, 50), []Segment{remote(1, 0, 99, 2, 0, 3, 50)}, false, 0},
+		"the segment is merely absent":   {epochs(3, 50), nil, true, 0},
+		"another history was deleted":    {epochs(3, 50), []Segment{remote(1, 0, 99, 2, 0)}, true, 0},
+		"the first record is readable":   {epochs(3, 100), []Segment{remote(1, 200, 249, 3, 200)}, true, 0},
+	} {
+		l := leaderWith(t, remote(2, 100, 199, 3, 100))
+		l.Log.Epochs, l.Epoch, l.Policy.NeverDiscarded = c.epochs, 4, c.neverDiscarded
+		for _, s := range c.deleted {
+			add(t, l.Catalog, s, CopyFinished, DeleteStarted, DeleteFinished)
+		}
+		if e := l.Select(400); e.Start != c.want || len(e.Expired) > 0 {
+			t.Errorf("%s: got %+v, want the log start offset %d and no expired segment", name, e, c.want)
+		}
+	}
+}

@@ -57,10 +57,18 @@ type Leader struct {
 
 // mayDelete reports whether the leader knows enough to remove records. A log whose epochs do not reach back to the segment at its start has lost part
 // of its lineage, and its own segments would appear to belong to another history.
+//
+// That segment may also be gone, because an earlier leader deleted it before this replica learned the new log start offset. The evidence is a deleted hole
+// at the first record whose epoch the log knows. Retention and DeleteRecords delete only prefixes, so every earlier record was deleted too, whatever its
+// epoch. The leader skips them as it would with all epochs (see skipDeleted), and its epochs then reach back to its start. Disabling tiered storage also
+// deletes the copies of retained records, so a topic that may have been disabled allows no such conclusion.
 func (l Leader) mayDelete() bool {
 	if !l.CatalogCurrent || !l.Confirmed && !planted.Is(planted.ExpireUnconfirmed) || len(l.Log.Epochs) == 0 {
 		return false
 	}
-	_, remote := l.Catalog.Find(l.Log, l.Log.Start)
-	return remote || epochAt(l.Log.Epochs, l.Log.Start) >= 0 || l.Log.firstSegmentWithEpoch() <= l.Log.Start
+	if _, remote := l.Catalog.Find(l.Log, l.Log.Start); remote || epochAt(l.Log.Epochs, l.Log.Start) >= 0 || l.Log.firstSegmentWithEpoch() <= l.Log.Start {
+		return true
+	}
+	first := l.Log.Epochs[0].Start
+	return l.Policy.NeverDiscarded && l.deletedEnd(first) > first
 }
