@@ -13,6 +13,8 @@ import (
 
 const logDir = "/tiered-0"
 
+var partition, topicID = kafka.TopicPartition{Topic: "tiered"}, kafka.TopicID{1}
+
 // disk holds a broker's log and its entries in the checkpoint files.
 type disk struct {
 	fs                      *vfs.MemFS
@@ -82,7 +84,7 @@ func (b *broker) start() {
 		b.image, b.registered = w.controller.image, true
 	}
 	log, err := storage.Open(storage.Options{
-		Partition: kafka.TopicPartition{Topic: "tiered"}, TopicID: kafka.TopicID{1}, Dir: logDir, Files: storage.NewFiles(d.fs, 1000), Config: b.image.config,
+		Partition: partition, TopicID: topicID, Dir: logDir, Files: storage.NewFiles(d.fs, 1000), Config: b.image.config,
 		LogStart: d.logStart, RecoveryPoint: d.recoveryPoint, ProducerExpirationMs: 1 << 40, NowMs: w.Now,
 		DetectLoss: true, Owner: logOwner{broker: b},
 	})
