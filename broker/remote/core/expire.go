@@ -14,15 +14,15 @@ import (
 //
 // Retention stops at the first segment that it retains, and at a hole.
 func (l Leader) NextStart(nowMs int64) kafka.Offset {
-	if planted.Is(planted.ExpireOnIncompleteCatalog) && l.Leads && l.Mode == Tiered {
-		if _, missing := l.Catalog.FirstMissing(l.Log); missing {
-			return l.Log.LocalStart()
-		}
-	}
 	if !l.mayDelete() || l.Mode != Tiered {
 		return l.Log.Start
 	}
 	start := l.skipDeleted()
+	if planted.Is(planted.ExpireOnIncompleteCatalog) && l.Policy.NeverDiscarded {
+		if _, found := l.Catalog.Find(l.Log, start); !found {
+			return max(start, l.Log.LocalStart())
+		}
+	}
 	remoteOnly := l.Log.remoteOnlySizeFrom(l.Catalog, start)
 	for e := range l.Catalog.Extents(l.Log, start) {
 		remoteOnly -= l.Log.remoteOnlySize(e)

@@ -114,6 +114,7 @@ func (b bucketClient) Verify(ctx context.Context, _ core.Partition, s core.Segme
 		b.w.Event("local segment retained")
 		return errInjected
 	}
+	b.w.running.verified = append(b.w.running.verified, s.ID)
 	return nil
 }
 

@@ -76,7 +76,8 @@ func (w *world) unblockBootstrap() {
 	}
 	b := w.leader()
 	last := b.log.LocalStart() - 1
-	if last < b.log.LogStart() || b.log.ActiveBase() > last+1 {
+	waiting := slices.ContainsFunc(w.brokers[:], func(f *broker) bool { return f.up() && f.log.LogEnd() <= last })
+	if !waiting || last < b.log.LogStart() || b.log.ActiveBase() > last+1 {
 		return
 	}
 	holders := w.metadata.catalog.StartingPoints(b.log.Epochs().At(last), last)
@@ -135,7 +136,7 @@ func (w *world) skipHole() string {
 // replica has the records on its disk.
 func (w *world) electHolder(hole kafka.Offset) string {
 	for _, b := range w.brokers {
-		if c := &w.controller; b.log.LocalStart() <= hole && hole < b.log.LogEnd() {
+		if c := &w.controller; b != w.leader() && b.log.LocalStart() <= hole && hole < b.log.LogEnd() {
 			w.Event("replica elected to fill a hole")
 			c.elect(b.id, c.current().isr)
 			return "only a follower has the first records"
@@ -164,9 +165,8 @@ func (w *world) untiered() string {
 func (w *world) leftovers() string {
 	layout := core.LogOf(w.leader().log.Tiering().Layout())
 	for _, s := range w.metadata.catalog.Sorted() {
-		unproven := s.Epochs[len(s.Epochs)-1].Epoch > layout.ProvenEpoch || s.Last >= layout.ProvenStart && w.Count("log start damaged") > 0
-		if w.controller.image.config.Tiered && s.Last < layout.Start && unproven {
-			continue // The proof does not cover the segment, so it remains until the next one does or retention.ms expires it.
+		if w.controller.image.config.Tiered && s.State != core.DeleteStarted && w.holdsUnproven(layout, s) {
+			continue
 		}
 		if s.State != core.CopyFinished || s.Last < layout.Start || !w.controller.image.config.Tiered {
 			return "the catalog still has " + describeSegment(s)
@@ -182,6 +182,13 @@ func (w *world) leftovers() string {
 		return fmt.Sprintf("the bucket has objects of %d segments that the catalog does not list", orphans)
 	}
 	return ""
+}
+
+// holdsUnproven reports whether a segment has records below the log start offset that the proof of their deletion does not cover. The segment may be
+// their last copy, even if it is unfinished or continues after that offset. It remains until a later proof covers those records or retention.ms expires it.
+func (w *world) holdsUnproven(l core.Log, s core.Segment) bool {
+	laterHistory := s.Last < l.Start && s.Epochs[len(s.Epochs)-1].Epoch > l.ProvenEpoch
+	return laterHistory || w.Count("log start damaged") > 0 && max(s.Start, l.ProvenStart) < min(s.Last+1, l.Start)
 }
 
 func (w *world) unexpired() string {

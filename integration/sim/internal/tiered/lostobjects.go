@@ -16,25 +16,25 @@ func (b *broker) audit() {
 	}
 }
 
-// loseObject removes an object of a finished segment. No rule can protect a segment that is lost after its verification, so the fault avoids that time.
+// loseObject removes an object of a finished segment. No rule can protect a segment between its verification and the deletion that relies on it, so the
+// fault spares such a segment.
 func (w *world) loseObject() {
 	all := w.metadata.catalog.Sorted()
-	if len(all) == 0 || w.reliesOnVerification() {
+	if len(all) == 0 {
 		return
 	}
-	if s := pick(w, all[max(len(all)-3, 0):]...); s.State == core.CopyFinished && w.bucket.segments[s.ID].complete() {
+	if s := pick(w, all[max(len(all)-3, 0):]...); s.State == core.CopyFinished && w.bucket.segments[s.ID].complete() && !w.reliesOn(s.ID) {
 		w.Event("object lost")
 		w.Tracef("the bucket loses an object of %s", describeSegment(s))
 		w.bucket.segments[s.ID].exists[0], w.bucket.lost[s.ID] = false, true
 	}
 }
 
-// reliesOnVerification reports whether a deletion may have verified a segment and has yet to take effect.
-func (w *world) reliesOnVerification() bool {
-	return slices.ContainsFunc(w.metadata.inFlight, func(sent *write) bool { return sent.records[0].Segment.State == core.DeleteStarted }) ||
-		slices.ContainsFunc(w.brokers[:], func(b *broker) bool {
-			return b.tasks[releaseTask] != nil || b.tasks[expireTask] != nil && b.tasks[expireTask].confirmed != nil
-		})
+// reliesOn reports whether a running task has verified a segment, or has done so before it sent a record that is still in flight.
+func (w *world) reliesOn(id core.SegmentID) bool {
+	verified := func(t *task) bool { return t != nil && slices.Contains(t.verified, id) }
+	return slices.ContainsFunc(w.metadata.inFlight, func(sent *write) bool { return verified(sent.writer) }) ||
+		slices.ContainsFunc(w.brokers[:], func(b *broker) bool { return slices.ContainsFunc(b.tasks[:], verified) })
 }
 
 // restoreObjects acts as the operator, who restores the lost objects whose records are not on the leader's disk. It reports the other segments without

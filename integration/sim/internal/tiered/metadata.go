@@ -19,6 +19,7 @@ type metadataLog struct {
 
 // write is a produce request on its way to the log.
 type write struct {
+	writer  *task
 	records []core.Record
 	dueAt   int
 	// end is the length of the log after the commit, or 0. abandoned is true if the writer no longer waits.
@@ -28,14 +29,14 @@ type write struct {
 
 // send starts a write. A late write may also be lost, or be overtaken by its own retry.
 func (m *metadataLog) send(records []core.Record) *write {
-	w, sent := m.w, &write{records: records}
+	w, sent := m.w, &write{writer: m.w.running, records: records}
 	if w.plan.LateRecords && !w.Healing && w.Chance(6) {
 		late := sent
 		switch w.Rand.IntN(6) {
 		case 0:
 			return sent
 		case 1:
-			late = &write{records: records}
+			late = &write{writer: sent.writer, records: records}
 			m.inFlight = append(m.inFlight, late)
 		}
 		late.dueAt = w.Step + w.Rand.IntN(4*timeoutSteps)

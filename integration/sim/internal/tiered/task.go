@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 
+	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/tasks"
 	"kvorum/integration/sim/internal/sched"
 )
@@ -37,6 +38,8 @@ type task struct {
 	// has confirmed for the task, or nil.
 	enablings int
 	confirmed *image
+	// verified lists the segments whose objects the task has found in the bucket.
+	verified []core.SegmentID
 }
 
 // taskStopped is the panic value that unwinds the task of a broker that has crashed.
