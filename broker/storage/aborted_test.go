@@ -114,6 +114,33 @@ func TestTwoAbortsInOneAppend(t *testing.T) {
 	}
 }
 
+// Release 0.9.0 cannot read a remote segment whose transaction index has a last stable offset beyond its marker.
+func TestFollowerUploadsTheLeadersLastStableOffsets(t *testing.T) {
+	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/data/orders-3"))
+	abort := func(at kafka.Offset, id kafka.ProducerID) []byte {
+		return batch.AppendEndTxn(nil, at, 0, testNow, batch.EndTxn{ProducerID: id})
+	}
+	_, err := l.AppendFollower(slices.Concat(recordAt(0, 6), recordAt(1, 7), abort(2, 7), abort(3, 6), recordAt(4, -1), recordAt(5, 8)), testNow)
+	must(t, errors.Join(err, l.Roll(testNow)))
+	sealed, err := l.Tiering().LendSegment(0)
+	must(t, err)
+	defer sealed.Release()
+	want := []AbortedTransaction{{Producer: 7, First: 1, Last: 2, LastStable: 0}, {Producer: 6, First: 0, Last: 3, LastStable: 4}}
+	if got, err := ParseTransactionIndex(sealed.TransactionIndex); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+// recordAt returns a batch with one record, which is transactional unless the producer ID is negative.
+func recordAt(at kafka.Offset, id kafka.ProducerID) []byte {
+	b := batch.NewBuilder(batch.Compression{})
+	if id >= 0 {
+		b.SetProducer(id, 0, 0, true)
+	}
+	b.Add(testNow, nil, []byte("value"))
+	return b.AppendTo(nil, at, 0)
+}
+
 // TestLastStableAfterRetention deletes the first record of an open transaction. The last stable offset must stay within the log, even after the log
 // is reopened.
 func TestLastStableAfterRetention(t *testing.T) {
@@ -154,14 +181,6 @@ func TestLastStableAfterRetention(t *testing.T) {
 // TestAbortAfterATruncatedAppend truncates the transaction from which an earlier index entry has taken its last stable offset.
 func TestAbortAfterATruncatedAppend(t *testing.T) {
 	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/data/orders-3"))
-	record := func(at kafka.Offset, id kafka.ProducerID) []byte {
-		b := batch.NewBuilder(batch.Compression{})
-		if id >= 0 {
-			b.SetProducer(id, 0, 0, true)
-		}
-		b.Add(testNow, nil, []byte("value"))
-		return b.AppendTo(nil, at, 0)
-	}
 	abort := func(at kafka.Offset, id kafka.ProducerID) []byte {
 		return batch.AppendEndTxn(nil, at, 0, testNow, batch.EndTxn{ProducerID: id})
 	}
@@ -169,7 +188,7 @@ func TestAbortAfterATruncatedAppend(t *testing.T) {
 		_, err := l.AppendFollower(slices.Concat(batches...), testNow)
 		return err
 	}
-	err := errors.Join(follow(record(0, 7), abort(1, 7), record(2, -1), record(3, -1), record(4, 8)), l.TruncateTo(2), follow(record(2, 9), abort(3, 9)))
+	err := errors.Join(follow(recordAt(0, 7), abort(1, 7), recordAt(2, -1), recordAt(3, -1), recordAt(4, 8)), l.TruncateTo(2), follow(recordAt(2, 9), abort(3, 9)))
 	if err != nil {
 		t.Fatal(err)
 	}

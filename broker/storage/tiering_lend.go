@@ -161,7 +161,7 @@ func (t *Tiering) readSealed(sealed *SealedSegment) (err error) {
 	if err != nil {
 		return err
 	}
-	sealed.TransactionIndex = index.EncodeAborted(aborted)
+	sealed.TransactionIndex = index.ExportAborted(aborted)
 	sealed.ProducerSnapshot, err = l.producers.snapshotAt(sealed.End)
 	return err
 }

@@ -97,6 +97,18 @@ func EncodeAborted(list []AbortedTransaction) (data []byte) {
 	return data
 }
 
+// ExportAborted is like EncodeAborted for a segment that is uploaded. It gives each entry the last stable offset that the leader has for it.
+//
+// A follower's value can be beyond the marker (see EndsSearch), which release 0.9.0 rejects as corrupt after a downgrade. That value was the start of the
+// oldest open transaction, so no transaction was open at the marker, and the last stable offset was the offset after the marker.
+func ExportAborted(list []AbortedTransaction) (data []byte) {
+	for _, a := range list {
+		a.LastStable = min(a.LastStable, a.Last+1)
+		data = appendAborted(data, a)
+	}
+	return data
+}
+
 // used returns the number of entries in the content of an index file. Apache Kafka preallocates an index and fills it from the front, so trailing zeros
 // are not entries.
 func used(data []byte, width int) int {
