@@ -74,24 +74,35 @@ func newTruncationGuard(c Config) *TruncationGuard {
 
 // Preserve sets aside what truncating a log to an offset would remove. After an error the log must not be truncated.
 func (g *TruncationGuard) Preserve(l *storage.Log, to kafka.Offset, c core.Commitment) error {
-	if c == core.Uncommitted {
-		return nil
-	}
-	tail, err := l.Tail(to)
-	if err != nil {
-		return err
-	}
-	return g.PreserveTail(tail, c)
+	_, err := g.preserve(l, core.Discard{From: to, Commitment: c})
+	return err
 }
 
 // PreserveTail is Preserve for bytes that the caller has selected.
 func (g *TruncationGuard) PreserveTail(tail storage.Tail, c core.Commitment) error {
+	_, err := g.preserveTail(tail, c)
+	return err
+}
+
+// preserve returns the ID of the copy, or "" if none was needed.
+func (g *TruncationGuard) preserve(l *storage.Log, d core.Discard) (id string, err error) {
+	if d.Commitment == core.Uncommitted {
+		return "", nil
+	}
+	tail, err := l.Tail(d.From)
+	if err != nil {
+		return "", err
+	}
+	return g.preserveTail(tail, d.Commitment)
+}
+
+func (g *TruncationGuard) preserveTail(tail storage.Tail, c core.Commitment) (id string, err error) {
 	if c == core.Uncommitted || tail.Bytes() == 0 {
-		return nil
+		return "", nil
 	}
 	a, err := g.Add(tail, c == core.Committed, g.client.Clock.Now().UnixMilli())
 	if err != nil {
-		return err
+		return "", err
 	}
 	log := g.client.Log.With("partition", tail.Partition, "id", a.ID, "start_offset", a.StartOffset, "end_offset", a.EndOffset,
 		"high_watermark", a.HighWatermark, "path", a.Path)
@@ -102,7 +113,7 @@ func (g *TruncationGuard) PreserveTail(tail storage.Tail, c core.Commitment) err
 		g.possiblyCommitted.Add(1)
 		log.Info("records above the high watermark were set aside before truncation", "retention", setaside.Retention)
 	}
-	return nil
+	return a.ID, nil
 }
 
 // PreserveTruncated sets aside what a change would remove from a follower's own log. A failure is reported as a problem until Changed records a success or the
@@ -171,7 +182,7 @@ func (g *TruncationGuard) Run(ctx context.Context) {
 			succeeded = false
 		}
 		for _, a := range g.Expired(g.dirs.LowOnSpace) {
-			if err := g.Delete(a); err != nil {
+			if err := g.DeleteExpired(a); err != nil {
 				g.client.Log.Warn("failed to delete expired set-aside records", "path", a.Path, "error", err)
 				succeeded = false
 			}

@@ -3,13 +3,11 @@ package rebuild
 import (
 	"context"
 	"slices"
-	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
-	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -131,28 +129,22 @@ func (r *Replica) Changed(epoch kafka.LeaderEpoch, d core.LogChange, err error) 
 	}
 }
 
-// preservedPrefix states that a log's records below end were set aside at a monotonic time.
+// preservedPrefix states that the set-aside copy with the given ID has a log's records below end.
 type preservedPrefix struct {
 	log        *storage.Log
 	end        kafka.Offset
 	commitment core.Commitment
-	atMs       int64
+	id         string
 }
 
-// maxPrefixAge limits how long a swap relies on set-aside records that can expire. It is far below their shortest retention.
-const maxPrefixAge = 5 * time.Minute
-
-// covers reports whether the set-aside records still protect a log's records below end for as long as their commitment requires. p may be nil.
-func (p *preservedPrefix) covers(l *storage.Log, end kafka.Offset, c core.Commitment, nowMs int64) bool {
-	if p == nil || p.log != l || p.end < end || p.commitment < c {
-		return false
-	}
-	return p.commitment == core.Committed || nowMs-p.atMs < aging.Scale(maxPrefixAge).Milliseconds()
+// covers reports whether the copy has a log's records below end, with at least their commitment. p may be nil.
+func (p *preservedPrefix) covers(l *storage.Log, end kafka.Offset, c core.Commitment) bool {
+	return p != nil && p.log == l && p.end >= end && p.commitment >= c
 }
 
 // setAside writes at most one set-aside copy. Every such copy runs to the end of the log, so the one that starts earlier covers both the prefix and the
-// tail. A swap can decline many times while the log grows, so it leaves out a prefix that an earlier attempt has set aside. The tail is always written again,
-// because an earlier set-aside file may be about to expire or may lack a repaired range.
+// tail. A swap can decline many times while the log grows, so it renews the prefix that an earlier attempt has set aside, whose retention then starts at
+// this attempt. The tail is always written again, because an earlier set-aside file may lack a repaired range.
 func (c *consumerCopy) setAside() error {
 	r, l := c.r, c.r.p.Log()
 	highWatermark := l.HighWatermark()
@@ -160,7 +152,7 @@ func (c *consumerCopy) setAside() error {
 	if err != nil {
 		return err
 	}
-	if r.prefixAside.Load().covers(l, min(c.log.LogStart(), l.HighWatermark()), prefix.Commitment, r.nowMs()) {
+	if done := r.prefixAside.Load(); done.covers(l, min(c.log.LogStart(), l.HighWatermark()), prefix.Commitment) && r.guard.Renew(done.id) {
 		prefix = core.Discard{}
 	}
 	var tail core.Discard
@@ -174,12 +166,12 @@ func (c *consumerCopy) setAside() error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	err = r.guard.Preserve(l, lost.From, lost.Commitment)
+	id, err := r.guard.preserve(l, lost)
 	if r.guard.block(blocker{r, byRepair}, c.follower.Epoch(), l, err); err != nil {
 		return err
 	}
 	if prefix.Commitment != core.Uncommitted {
-		r.prefixAside.Store(&preservedPrefix{l, highWatermark, lost.Commitment, r.nowMs()})
+		r.prefixAside.Store(&preservedPrefix{l, highWatermark, lost.Commitment, id})
 	}
 	return nil
 }

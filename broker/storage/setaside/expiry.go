@@ -70,3 +70,36 @@ func (s *Store) Expired(lowOnSpace func(logDir string) bool) []storage.SetAside 
 	}
 	return expired
 }
+
+// Renew restarts the age of a copy, which also makes it the newest of its partition. It returns false if the copy no longer exists.
+func (s *Store) Renew(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for path, a := range s.copies {
+		if a.ID == id {
+			a.ageMs = 0
+			s.copies[path] = a
+			return true
+		}
+	}
+	return false
+}
+
+// DeleteExpired deletes a copy that Expired has returned, unless it has been renewed or written since the last call of Age. The copy leaves the list before
+// its file is removed, so Renew cannot succeed for a copy that is being deleted.
+func (s *Store) DeleteExpired(expired storage.SetAside) error {
+	s.mu.Lock()
+	a := s.copies[expired.Path]
+	if a.ageMs > 0 {
+		delete(s.copies, a.Path)
+	}
+	s.mu.Unlock()
+	if a.ageMs == 0 {
+		return nil
+	}
+	err := s.Delete(a.SetAside)
+	if err != nil {
+		s.put(a) // The next check tries again.
+	}
+	return err
+}

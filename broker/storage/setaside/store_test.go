@@ -225,3 +225,21 @@ func TestCopyMadeUnderAWrongClockIsTheNewest(t *testing.T) {
 		t.Errorf("expired %+v, want only the first copy", expired)
 	}
 }
+
+func TestRenewedCopyDoesNotExpire(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s := NewStore(fsys)
+	a := mustSetAside(t, s, l, 0, false, testNow)
+	for _, renews := range []bool{true, false} {
+		mustSucceed(t, s.Age(Retention))
+		expired := s.Expired(func(string) bool { return false })
+		if len(expired) != 1 || renews && !s.Renew(a.ID) {
+			t.Fatalf("expired %+v, or the renewal failed", expired)
+		}
+		mustSucceed(t, s.DeleteExpired(expired[0]))
+		if _, exists := loadSetAside(t, fsys).Find(a.ID); exists != renews || s.Renew(a.ID) != renews {
+			t.Errorf("renewed: %t, but the file exists: %t", renews, exists)
+		}
+	}
+}
