@@ -90,7 +90,8 @@ func missingProblem(p PartitionStatus) problem.Problem {
 		Kind: problem.RemoteRecordsMissing, Partitions: []string{name},
 		Summary: fmt.Sprintf("offset %d of partition %s is neither on the leader's disk nor in a known remote segment", p.missingFrom, name),
 		Impact:  "consumers cannot read past that offset, and remote retention stops there",
-		Remedy:  "run `kvorum storage remote verify` to find the missing range; if the records are lost, skip them with `kvorum topic trim`",
+		Remedy: "run `kvorum storage remote verify` to find the missing range; if a follower has the records on its disk, make it the leader; " +
+			"if the records are lost, skip them with `kvorum topic trim`",
 	}
 }
 
