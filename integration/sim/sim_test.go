@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 }
 
 // TestSeeds runs KVORUM_SEEDS seeds (4 by default), starting at KVORUM_SEED.
-func TestSeeds(t *testing.T) { checkSeeds(t, 4, fault.NewPlan, Events, 300) }
+func TestSeeds(t *testing.T) { checkSeeds(t, 4, fault.NewPlan, Events, 400) }
 
 // TestBalancerSeeds runs KVORUM_SEEDS seeds (2 by default) on a larger cluster that the balancer manages.
 func TestBalancerSeeds(t *testing.T) { checkSeeds(t, 2, fault.NewBalancerPlan, BalancerEvents(), 60) }
