@@ -9,6 +9,7 @@ package recovery
 
 import (
 	"slices"
+	"sort"
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -86,8 +87,8 @@ func Decide(e Evidence) Plan {
 func (p *Plan) findMissing(e Evidence) []Segment {
 	all, stored := slices.Clone(e.Segments), max(e.StoredStart, 0)
 	for _, base := range slices.Backward(e.Listed) {
-		after := slices.IndexFunc(all, func(s Segment) bool { return s.Base > base })
-		if after < 0 || all[after].Base <= max(p.Start, stored) || planted.Is(planted.TrustLostLog) {
+		after := sort.Search(len(all), func(i int) bool { return all[i].Base > base })
+		if after == len(all) || all[after].Base <= max(p.Start, stored) || planted.Is(planted.TrustLostLog) {
 			continue // The segment is the last one, or all of its records are deleted.
 		}
 		next, exists := all[after].Base, after > 0 && all[after-1].Base == base
