@@ -64,7 +64,7 @@ func SetOwner(ctx context.Context, c connection.Cluster, owner string, topics []
 	return nil
 }
 
-// previewBytes limits the planned changes in one request, which leaves room for a rule within the limit of a document.
+// previewBytes limits the planned changes in one request, so that a rule also fits within the size limit of a document.
 const previewBytes = 200 << 10
 
 // Preview maps each topic whose planned change a rule would reject to the error message. If candidate is nil, it applies the stored rules. Partition

@@ -44,7 +44,7 @@ func (p *Partition[P]) Position() P { return p.position }
 //
 //	outcome                          call      next request
 //	response with a session ID       Advance   incremental, with the next epoch
-//	response with session ID 0       Advance   full, because the broker has no room for a session
+//	response with session ID 0       Advance   full, because the broker's session cache is full
 //	error for which Lost is true     Reset     full, and it can be sent immediately
 //	any other error, or no response  Reset     full, because the broker may or may not have applied the changes
 //

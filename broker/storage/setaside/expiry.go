@@ -71,7 +71,7 @@ func (s *Store) Expired(lowOnSpace func(logDir string) bool) []storage.SetAside 
 	return expired
 }
 
-// Renew restarts the age of a copy, which also makes it the newest of its partition. It returns false if the copy no longer exists.
+// Renew restarts the age of a copy, which also makes it the latest of its partition. It returns false if the copy no longer exists.
 func (s *Store) Renew(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -83,7 +83,7 @@ func (d Dir) Store(f *File, content any) error {
 	return d.Replace(f, text)
 }
 
-// StoreUnsynced writes a SealedJSON file in place and without an fsync, for an owner that writes thousands of them at once. A power loss can leave the
+// StoreUnsynced writes a SealedJSON file in place and without an fsync, for an owner that writes thousands of them in a row. A power loss can leave the
 // file missing or empty.
 func (d Dir) StoreUnsynced(f *File, content any) error {
 	text, err := textsum.Marshal(content)

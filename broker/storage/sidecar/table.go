@@ -46,8 +46,8 @@ var (
 	})
 	StartFile = define(File{
 		Name: "*.logstart.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Renamed,
-		Purpose: "The log start offset of a log that is or was tiered.",
-		IfLost:  "The offset is inferred from the other files. If the topic is no longer tiered, the log can start at its first segment, without its remote records.",
+		Purpose: "The log start offset of a log that may have records in remote storage.",
+		IfLost:  "The offset is inferred from the other files. If the topic is not tiered, the log can start at its first segment, without its remote records.",
 		Others:  Remove,
 	})
 	RollMarker = define(File{

@@ -9,7 +9,7 @@ import (
 	"kvorum/integration/sim/internal/sched"
 )
 
-// taskKind is a kind of background work. A broker runs at most one task of each kind. The kinds below tasks.Kinds are those of package tasks.
+// taskKind is a kind of background work. A broker runs at most one task of each kind. Package tasks defines the kinds below tasks.Kinds.
 type taskKind int
 
 const (
