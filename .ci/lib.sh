@@ -98,11 +98,26 @@ create_conda() {
   micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:2}" > /dev/null
 }
 
-# install_kubernetes installs Helm and, on Linux, the control plane that the chart is tested on. docs/operate/kubernetes.md states these versions.
+# unpack_debian NAME PACKAGE... unpacks Debian packages into the directory kvorum-NAME of the user's cache, unless it exists. An installation would start their
+# services on this machine.
+unpack_debian() {
+  local to=$user_cache/kvorum-$1 root=() file
+  [[ ! -d $to ]] || return 0
+  command -v apt-get > /dev/null || { echo "apt-get is not available: unpack the Debian packages ${*:2} into $to manually" >&2; return 1; }
+  [[ $(id -u) == 0 ]] || root=(sudo)
+  rm -rf "$to.new" && mkdir -p "$to.new" && "${root[@]}" apt-get update -qq && (cd "$to.new" && apt-get download -qq "${@:2}") || return
+  for file in "$to.new"/*.deb; do dpkg -x "$file" "$to.new" && rm "$file" || return; done
+  mv "$to.new" "$to"
+}
+
+# install_kubernetes installs Helm and, on Linux, the programs of the cluster in integration/kit/kubernetes. docs/operate/kubernetes.md states these versions.
 install_kubernetes() {
   [[ $(uname) == Linux ]] || { install_conda kubernetes helm kubernetes-helm=4.2; return; }
-  install_conda kubernetes 'helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler' \
-    kubernetes-helm=4.2 kubernetes-client=1.34 kubernetes-server=1.34 etcd
+  PATH=$PATH:/usr/sbin install nft nftables && install pgrep procps && install openssl openssl &&
+  install_conda kubernetes 'helm kubectl etcd kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy' \
+    kubernetes-helm=4.2 kubernetes-client=1.34 kubernetes-server=1.34 kubernetes-node=1.34 etcd &&
+  install_conda coredns coredns coredns &&
+  unpack_debian containerd containerd runc containernetworking-plugins busybox-static
 }
 
 # tools installs what the other stages need in addition to Go: a C compiler for the race detector, Java and Maven for Apache Kafka, the runtimes of clients in

@@ -27,6 +27,8 @@ type program struct {
 	version string    // as printed by `kvorum version`
 	time    time.Time // the commit time, used for every packaged file so that builds are reproducible
 	info    *debug.BuildInfo
+	// libraries are the shared libraries that the image must include. A release has none.
+	libraries []file
 }
 
 // build compiles kvorum without cgo, so that the binary needs no system library. The go command embeds the Git commit in it.

@@ -111,11 +111,14 @@ func imageLayer(p *program, shared []file) (v1.Layer, error) {
 	// This file has no secrets and is never edited in place. It is world-readable so that the container can run with any user ID.
 	t.add(tar.Header{Name: "etc/kafka/docker/server.properties", Mode: 0o644}, imageProperties)
 	t.add(tar.Header{Name: "usr/bin/kvorum", Mode: 0o755}, binary)
+	for _, f := range p.libraries {
+		t.add(tar.Header{Name: f.name, Mode: 0o755}, f.data)
+	}
 	if err := errors.Join(t.err, t.Close()); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(out.Bytes())), nil }
-	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
+	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer), tarball.WithCompressedCaching)
 }
 
 // writeLayout writes an image as an OCI layout directory. It adds manifest.json for engines that predate that layout.

@@ -23,8 +23,15 @@ func main() {
 	list := flag.String("platforms", allPlatforms, "comma-separated platforms to build for")
 	to := flag.String("to", "dist", "output directory, relative to the root of the clone; existing packages in it are removed")
 	root := flag.String("root", "../..", "root directory of the clone")
+	binary := flag.String("image-of", "", "for tests: build nothing, and write only the container image of this `binary` to the file that -to specifies")
 	flag.Parse()
-	if err := run(*root, *to, *list); err != nil {
+	var err error
+	if *binary != "" {
+		err = writeImageOf(*binary, *to)
+	} else {
+		err = run(*root, *to, *list)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "packaging:", err)
 		os.Exit(1)
 	}
