@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/metadatalog/nodedir"
+	"kvorum/quorum/raft"
 )
 
 // ErrRestart is returned by Run if the node can repair its metadata log only in a new process. Pebble and dragonboat cannot be closed
@@ -16,7 +17,8 @@ var ErrRestart = errors.New("restart the process to repair the metadata log")
 // abandonAfter is how long the roles may take to stop after the metadata log has failed. Abandoning them is as safe as a kill.
 const abandonAfter = 5 * time.Second
 
-// runAndRepair runs the roles, and repairs a metadata log that they cannot open. The loop ends because a repair is not repeated within repairInterval.
+// runAndRepair runs the roles, and repairs a metadata log that they cannot open. The loop ends because a repair is not repeated within repairInterval,
+// and a controller that has rejoined is no longer empty.
 func (n *running) runAndRepair(ctx context.Context, end context.CancelCauseFunc) error {
 	pending, err := readRepair(pendingRepairPath(n.cfg))
 	if err != nil {
@@ -24,7 +26,11 @@ func (n *running) runAndRepair(ctx context.Context, end context.CancelCauseFunc)
 	}
 	for {
 		if pending != nil {
-			if err := n.repairMetadata(ctx, pending); err != nil {
+			repair := n.repairMetadata
+			if pending.Empty {
+				repair = n.rejoinEmpty
+			}
+			if err := repair(ctx, pending); err != nil {
 				return err
 			}
 		}
@@ -34,7 +40,8 @@ func (n *running) runAndRepair(ctx context.Context, end context.CancelCauseFunc)
 	}
 }
 
-// runUntilFailure runs the roles until they stop or the metadata log fails. It returns a repair if the metadata log is corrupt and closed.
+// runUntilFailure runs the roles until they stop or the metadata log fails. It returns a repair if the metadata log is closed, and is
+// corrupt or empty.
 func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFunc) (*repairRecord, error) {
 	roles, stop := context.WithCancel(ctx)
 	defer stop()
@@ -43,6 +50,9 @@ func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFu
 	go func() { ended <- n.run(roles, end) }()
 	select {
 	case err := <-ended:
+		if exists, ok := errors.AsType[*raft.QuorumExistsError](err); ok {
+			return newRejoin(exists), nil
+		}
 		switch opened := n.integrity.files.Load() != nil; {
 		case !opened && errors.Is(err, nodedir.ErrCorrupt):
 			return newRepair(err), nil

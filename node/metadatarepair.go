@@ -1,9 +1,11 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -39,6 +41,10 @@ type repairRecord struct {
 	Voter bool `json:"voter,omitempty"`
 	// Peers holds Raft addresses of voters, which the configuration may lack.
 	Peers map[kafka.NodeID]string `json:"peers,omitempty"`
+	// Empty is true if the controller has no metadata log to replace, and DirectoryID is then the ID with which it joins. The file is deleted
+	// instead of renamed.
+	Empty       bool              `json:"empty,omitempty"`
+	DirectoryID kafka.DirectoryID `json:"directory_id,omitzero"`
 }
 
 func newRepair(damage error) *repairRecord {
@@ -125,10 +131,18 @@ func (n *running) repairMetadata(ctx context.Context, r *repairRecord) error {
 	return nil
 }
 
-func (n *running) replaceMetadata(ctx context.Context, r *repairRecord) error {
-	lock, err := vfs.Default.Lock(filepath.Join(n.cfg.MetadataLogDir, nodedir.LockFile))
+func lockMetadataDir(cfg *config.Node) (io.Closer, error) {
+	lock, err := vfs.Default.Lock(filepath.Join(cfg.MetadataLogDir, nodedir.LockFile))
 	if err != nil {
-		return fmt.Errorf("lock %s: %w", n.cfg.MetadataLogDir, err)
+		return nil, fmt.Errorf("lock %s: %w", cfg.MetadataLogDir, err)
+	}
+	return lock, nil
+}
+
+func (n *running) replaceMetadata(ctx context.Context, r *repairRecord) error {
+	lock, err := lockMetadataDir(n.cfg)
+	if err != nil {
+		return err
 	}
 	defer lock.Close()
 	last, err := readRepair(lastRepairPath(n.cfg))
@@ -144,7 +158,11 @@ func (n *running) replaceMetadata(ctx context.Context, r *repairRecord) error {
 	}
 	n.options.Logger.Warn("repairing the corrupt metadata log", "error", r.Cause)
 	if n.cfg.Controller {
-		err = n.rejoinQuorum(ctx, r)
+		within, cancel := context.WithTimeout(ctx, majorityTimeout)
+		defer cancel()
+		if err = n.rejoinQuorum(within, r); err != nil && within.Err() != nil {
+			err = fmt.Errorf("%w; start the other controllers and then this node, or use `kvorum quorum recover` if a majority is lost", err)
+		}
 	} else {
 		err = setAside(n.cfg, r)
 	}
@@ -170,23 +188,31 @@ func (n *running) rejoinQuorum(ctx context.Context, r *repairRecord) error {
 	}
 	applied := n.readMark(identity.Instance)
 	identity.Instance = newInstance(identity.Instance)
-	joining := joiningIdentity(identity)
+	joining := JoiningIdentity(identity)
 	maps.Copy(joining.Others, r.Peers)
 	if len(joining.Others) == 0 && len(n.cfg.Raft.Voters) < 2 {
 		return errors.New("kvorum.raft.voters lists no other controller; add the others, or use `kvorum quorum recover` if there are none")
 	}
-	cfg, err := RaftConfig(n.cfg, n.meta, joining, n.options.Logger)
+	meta := *n.meta
+	meta.DirectoryID = cmp.Or(r.DirectoryID, meta.DirectoryID)
+	cfg, err := RaftConfig(n.cfg, &meta, joining, n.options.Logger)
 	if err != nil {
 		return err
 	}
 	rejoin := raft.Rejoin{
-		Applied: applied, WasVoter: r.Voter,
+		Empty: r.Empty, Applied: applied, WasVoter: r.Voter,
 		RecordVoter: func(others map[kafka.NodeID]string) error {
 			r.Voter, r.Peers = true, others
 			return nodedir.WriteJSON(pendingRepairPath(n.cfg), r)
 		},
 		Reset: func(voter bool) error {
-			if err := setAside(n.cfg, r); err != nil {
+			var err error
+			if r.Empty {
+				err = n.adoptDirectoryID(meta.DirectoryID, identity)
+			} else {
+				err = setAside(n.cfg, r)
+			}
+			if err != nil {
 				return err
 			}
 			if !voter || identity.Joins {
@@ -195,16 +221,11 @@ func (n *running) rejoinQuorum(ctx context.Context, r *repairRecord) error {
 			return nodedir.WriteIdentity(cfg.Dir, identity)
 		},
 	}
-	ctx, cancel := context.WithTimeout(ctx, majorityTimeout)
-	defer cancel()
-	if err = rejoin.Run(ctx, cfg); err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w; start the other controllers and then this node, or use `kvorum quorum recover` if a majority is lost", err)
-	}
-	return err
+	return rejoin.Run(ctx, cfg)
 }
 
-// joiningIdentity returns the identity with which a controller reaches its peers without a membership file.
-func joiningIdentity(of *nodedir.Identity) *nodedir.Identity {
+// JoiningIdentity returns the identity with which a controller reaches its peers without a membership file.
+func JoiningIdentity(of *nodedir.Identity) *nodedir.Identity {
 	joining := &nodedir.Identity{Instance: of.Instance, Joins: true, Removed: of.Removed || !of.Joins, Others: map[kafka.NodeID]string{}}
 	maps.Copy(joining.Others, of.Others)
 	for _, v := range of.Voters {

@@ -128,7 +128,7 @@ func raftAddresses(node *config.Node, identity *nodedir.Identity, members []kafk
 // joinPeers sets the peers of a controller that joins a running cluster. They are the controller itself, the controllers in kvorum.raft.voters, and
 // any others that it knew when it was removed.
 func joinPeers(cfg *raft.Config, node *config.Node, others map[kafka.NodeID]string) error {
-	cfg.Joins = true
+	cfg.Joins, cfg.Logged = true, others // Either source may have an outdated address, so both are tried.
 	addresses := maps.Clone(others)
 	if addresses == nil {
 		addresses = map[kafka.NodeID]string{}

@@ -56,7 +56,7 @@ type Config struct {
 	// Joins is true if the directory was formatted without initial controllers. This controller then joins the running quorum of Peers, for which only
 	// node IDs and addresses are known, and is an observer until it is promoted.
 	Joins bool
-	// ReplacesLost allows a controller that Joins to replace a voter with the same node ID, unless that voter is running.
+	// ReplacesLost makes a controller that Joins return a QuorumExistsError from Start, instead of waiting, if a voter has the same node ID.
 	ReplacesLost bool
 	// Known holds the addresses of controllers that were added to the quorum after this directory was formatted.
 	Known map[kafka.NodeID]string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
+	"kvorum/internal/kafka"
 	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/internal/transport"
 )
@@ -23,6 +24,13 @@ func (x handler) Disconnected(peer ReplicaID)        { x.h.lost(peer) }
 func (x handler) BeforeSnapshot()                    { x.h.machine.keepSnapshotDir() }
 func (x handler) Withdrawn() bool                    { return x.h.elig.lost.Load() }
 func (x handler) Outgoing(messages []raftpb.Message) { x.h.limitCommits(messages) }
+
+func (x handler) Misdirected(sender kafka.NodeID, address string) {
+	if x.h.members.Load() == nil {
+		x.h.addresses.SetAdvertised(sender, address)
+		x.h.boot.Load().RecordWitness(sender)
+	}
+}
 
 func (x handler) MaySend(m *raftpb.Message, now time.Time) bool {
 	return x.h.elig.maySend(m.Type, now) && x.h.elig.gate.Load().passes(m)

@@ -17,6 +17,7 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 	"github.com/lni/dragonboat/v4/statemachine"
 
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/nodedir"
@@ -35,6 +36,9 @@ const (
 	// workers is the number of goroutines in each of dragonboat's pools. There is only one shard, so only one of them does work. The number is recorded
 	// in the directory and cannot change.
 	workers = 2
+	// witnessWait is how long a single controller listens before it forms a quorum. If it has lost its disk after its quorum has grown, the other
+	// controllers dial it several times in this period.
+	witnessWait = time.Second
 )
 
 // Host is one controller's replica of the metadata log. Create it with New, call Start once, and then Close. It implements Log between Start and
@@ -76,6 +80,9 @@ type Host struct {
 	// addresses resolves peer addresses. memberList is the full membership, which only the leader knows.
 	addresses  *transport.Addresses
 	memberList atomic.Pointer[memberList]
+	// removed holds the replicas that are known to have been removed. unknownSender makes a follower refresh it.
+	removed       atomic.Pointer[map[ReplicaID]bool]
+	unknownSender atomic.Bool
 	// hasOtherVoters is set before another replica becomes a voter.
 	hasOtherVoters atomic.Bool
 	// cannotSend has capacity 1. It signals that a peer needs a snapshot, and that this replica's checkpoint is corrupt.
@@ -219,8 +226,14 @@ func (h *Host) checkFiles() error {
 
 // bootstrap agrees on the initial membership and persists it.
 func (h *Host) bootstrap(ctx context.Context) error {
-	file, err := h.boot.Load().Run(ctx)
-	if err != nil {
+	b := h.boot.Load()
+	if len(h.cfg.Peers) == 1 && h.cfg.TLS != nil && h.origin() == (membership.Origin{}) { // Without TLS, no other machine can have joined.
+		clock.Sleep(ctx, witnessWait)
+	}
+	file, err := b.Run(ctx)
+	if errors.Is(err, membership.ErrQuorumExists) {
+		return &QuorumExistsError{Cause: err, Peers: h.addresses.Others(h.self.NodeID, []Replica{{NodeID: b.Witness()}})}
+	} else if err != nil {
 		return err
 	}
 	h.file = file

@@ -25,16 +25,16 @@ const (
 	announceInterval = time.Second
 )
 
-// requestObserve asks a node to add this replica as an observer. For an existing member, the request only advertises this replica's address.
-func (h *Host) requestObserve(ctx context.Context, node kafka.NodeID) (membership.Exchange, error) {
+// requestObserve asks a node to add a replica of this node as an observer. For an existing member, the request only advertises this replica's address.
+func (h *Host) requestObserve(ctx context.Context, node kafka.NodeID, by Replica) (membership.Exchange, error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	return h.transport.Exchange(ctx, node, membership.Exchange{Self: h.self, Observe: true, Why: h.transport.Advertised()})
+	return h.transport.Exchange(ctx, node, membership.Exchange{Self: by, Observe: true, Why: h.transport.Advertised()})
 }
 
 // requestObserveAtLeader is like requestObserve, but follows a redirect to the leader.
-func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID) (membership.Exchange, error) {
-	e, err := h.requestObserve(ctx, node)
+func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID, by Replica) (membership.Exchange, error) {
+	e, err := h.requestObserve(ctx, node, by)
 	if err != nil || !e.Observe {
 		return e, err
 	}
@@ -43,8 +43,11 @@ func (h *Host) requestObserveAtLeader(ctx context.Context, node kafka.NodeID) (m
 	if err != nil || leader < 0 {
 		return e, fmt.Errorf("invalid leader redirect %q", e.Why)
 	}
+	if kafka.NodeID(leader) == h.self.NodeID {
+		return e, fmt.Errorf("node %d reports that this node is the leader: %w", node, errStillRunning)
+	}
 	h.addresses.SetAdvertised(kafka.NodeID(leader), address)
-	if e, err = h.requestObserve(ctx, kafka.NodeID(leader)); err == nil && e.Observe {
+	if e, err = h.requestObserve(ctx, kafka.NodeID(leader), by); err == nil && e.Observe {
 		err = errors.New("there is no leader yet")
 	}
 	return e, err
@@ -72,16 +75,13 @@ func (h *Host) join(ctx context.Context) error {
 			if p.NodeID == h.self.NodeID {
 				continue
 			}
-			e, err := h.requestObserveAtLeader(ctx, p.NodeID)
+			e, err := h.requestObserveAtLeader(ctx, p.NodeID, h.self)
 			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.Members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
 			switch {
 			case err == nil && !e.Settled:
 				err = errors.New("its quorum has not formed yet")
 			case err == nil && replaces:
-				if e, err = h.requestReplacement(ctx); err == nil {
-					h.cfg.Logger.Info("raft: this controller replaced its lost directory in the quorum", "voters", fmt.Sprint(e.Members))
-					return h.completeReplacement(ctx, e)
-				}
+				return &QuorumExistsError{Cause: fmt.Errorf("%w: node %d reports the voters %v", membership.ErrQuorumExists, e.Self.NodeID, e.Members)}
 			case err == nil && e.Why != "":
 				err = errors.New(e.Why)
 			case err == nil:
@@ -172,7 +172,7 @@ func (h *Host) announce(ctx context.Context) {
 		}
 		for _, node := range h.others() {
 			// Failed requests are retried in the next round.
-			if e, err := h.requestObserve(ctx, node); err == nil && e.Why == transport.ErrRemoved.Error() {
+			if e, err := h.requestObserve(ctx, node, h.self); err == nil && e.Why == transport.ErrRemoved.Error() {
 				wake(h.removal)
 			}
 		}

@@ -96,20 +96,26 @@ func replicasAt(addresses map[uint64]string) ([]Replica, error) {
 func (h *Host) publishMemberList(r *memberList) {
 	if old := h.memberList.Load(); old == nil || old.change <= r.change {
 		h.memberList.Store(r)
+		h.removed.Store(&r.removed)
 	}
 }
 
 // watchMemberList refreshes the member list while this replica is the leader. Polling is needed because dragonboat sends no notifications about observers or
-// removed members.
+// removed members. A follower reads only the removed members, and only after a replica that is not a voter has contacted it.
 func (h *Host) watchMemberList(ctx context.Context) {
 	for clock.Sleep(ctx, memberListInterval) {
-		if !h.leads.now.Load().Self {
+		leader := h.leads.now.Load().Self
+		if !leader {
 			h.memberList.Store(nil)
+		}
+		if !h.unknownSender.Swap(false) && !leader {
 			continue
 		}
 		once, cancel := context.WithTimeout(ctx, changeTimeout)
-		if r, err := h.readMemberList(once); err == nil {
+		if r, err := h.readMemberList(once); err == nil && leader {
 			h.publishMemberList(r)
+		} else if err == nil {
+			h.removed.Store(&r.removed)
 		}
 		cancel()
 	}
@@ -128,10 +134,16 @@ func (h *Host) Observers() []Member {
 	return out
 }
 
-// wasRemoved reports whether a replica has been removed from the quorum. Only the leader knows this.
+// wasRemoved reports whether a replica is known to have been removed from the quorum. Followers must report this too, because a replaced replica never
+// dials its own node, which may be the leader.
 func (h *Host) wasRemoved(id ReplicaID) bool {
-	r := h.memberList.Load()
-	return r != nil && r.removed[id]
+	if removed := h.removed.Load(); removed != nil && (*removed)[id] {
+		return true
+	}
+	if h.nodeOf(id) == kafka.NoNode {
+		h.unknownSender.Store(true)
+	}
+	return false
 }
 
 // Changes implements Quorum.
@@ -153,7 +165,7 @@ func (h *Host) Begin(ctx context.Context, except kafka.NodeID) error {
 		if m == h.self || m.NodeID == except {
 			continue
 		}
-		if _, err := h.requestObserve(ctx, m.NodeID); err != nil && !transport.IsDialError(err) {
+		if _, err := h.requestObserve(ctx, m.NodeID, h.self); err != nil && !transport.IsDialError(err) {
 			return fmt.Errorf("controller %d did not respond: before the first quorum change, all running controllers must be on a release that supports quorum "+
 				"changes: %w", m.NodeID, err)
 		}

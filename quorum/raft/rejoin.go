@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -16,7 +17,7 @@ import (
 	"kvorum/quorum/raft/internal/unstable"
 )
 
-// Replacing a replica whose files are corrupt (docs/internals/design/0028-metadata-log-repair.md).
+// Replacing a replica whose files are corrupt or lost (docs/internals/design/0028-metadata-log-repair.md).
 
 // Verify checks the replica's Raft files on the device, without blocking it. A concurrent write can cause an error, which is conclusive only if it
 // repeats. It is safe for concurrent use, even after Close.
@@ -152,15 +153,27 @@ func IsReplicaFile(name string) bool {
 	return isLogFile(name) || name == membership.FileName || name == InodeFile || checkpointName.MatchString(strings.TrimSuffix(name, ".damaged"))
 }
 
-// Rejoin replaces a node's stopped replica with a new one in the same role. It keeps the directory ID.
+// QuorumExistsError is returned by Start if the directory is empty and the cluster has a quorum without it. The node must use Rejoin.
+type QuorumExistsError struct {
+	Cause error
+	// Peers holds Raft addresses of voters, which the configuration may lack.
+	Peers map[kafka.NodeID]string
+}
+
+// Error implements error.
+func (e *QuorumExistsError) Error() string { return "raft: " + e.Cause.Error() }
+
+// Rejoin replaces a node's stopped replica with a new one in the same role.
 type Rejoin struct {
+	// Empty is true if the directory has never been a member. It may then replace a voter that has another directory ID.
+	Empty bool
 	// Applied is the end of the metadata that the node is known to have applied. The node does not join a quorum that has lost any of it.
 	Applied kafka.EpochOffset
 	// WasVoter is true if an earlier attempt has called RecordVoter, and may therefore have removed the old replica.
 	WasVoter bool
 	// RecordVoter must durably record that the old replica is a voter, and the other voters' addresses. It is called before the membership changes.
 	RecordVoter func(others map[kafka.NodeID]string) error
-	// Reset must durably replace the old replica's files with the new identity. It is called after a majority has committed the change.
+	// Reset must durably replace the old replica's files with the new identity. It is called after a majority has committed the change. It may be nil.
 	Reset func(voter bool) error
 }
 
@@ -177,6 +190,8 @@ func (r *Rejoin) Run(ctx context.Context, cfg Config) error {
 		reasons[p.NodeID] = ""
 	}
 	delete(reasons, cfg.NodeID)
+	summary := func() string { return strings.Join(slices.Sorted(maps.Values(reasons)), "; ") }
+	report := time.Now().Add(reportEvery)
 	for ok := true; ok; ok = clock.Sleep(ctx, replaceEvery) {
 		for _, peer := range slices.Sorted(maps.Keys(reasons)) {
 			e, err := r.request(ctx, h, peer)
@@ -190,8 +205,13 @@ func (r *Rejoin) Run(ctx context.Context, cfg Config) error {
 				reasons[e.Self.NodeID] = "" // The peer has redirected the request to the leader.
 			}
 		}
+		if time.Now().After(report) && ctx.Err() == nil {
+			report = time.Now().Add(reportEvery)
+			cfg.Logger.Warn("raft: waiting for a majority of the controllers to accept this controller", "reasons", summary(), "remedy",
+				"start the other controllers, or use `kvorum quorum recover` if a majority has lost its metadata (docs/operate/repair.md)")
+		}
 	}
-	return fmt.Errorf("no majority of the controllers has accepted a new replica (%s)", strings.Join(slices.Sorted(maps.Values(reasons)), "; "))
+	return fmt.Errorf("no majority of the controllers has accepted a new replica (%s)", summary())
 }
 
 // request makes one attempt through a peer. Only a leader that a majority has confirmed accepts an observer or responds with isVoter.
@@ -204,27 +224,36 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 		return e, errors.New("its quorum has not formed yet")
 	case e.Why == logLacks:
 		return e, errors.New("it lacks metadata that this node has applied")
-	case h.hasSuccessor(e.Members):
+	case !r.Empty && h.hasSuccessor(e.Members):
 		return e, errSuperseded
-	case r.WasVoter:
-		return h.requestReplacementAt(ctx, peer)
 	}
-	e, err = h.requestObserveAtLeader(ctx, peer)
+	by := h.self
+	if r.WasVoter {
+		// The request must only locate the leader, because the old replica may already be removed. With the peer's directory ID, the leader rejects
+		// it, provided that the peer is a voter.
+		if !slices.Contains(e.Members, e.Self) {
+			return e, errors.New("it is not a voter")
+		}
+		by.DirectoryID = e.Self.DirectoryID
+	}
+	e, err = h.requestObserveAtLeader(ctx, peer, by)
 	switch {
 	case err != nil:
 		return e, err
-	case e.Settled && e.Why == "":
+	case e.Settled && e.Why == "" && !r.WasVoter:
 		return e, nil
 	case !strings.Contains(e.Why, isVoter):
-		return e, errors.New(e.Why)
-	case h.hasSuccessor(e.Members):
+		return e, fmt.Errorf("node %d: %q", e.Self.NodeID, e.Why)
+	case !r.Empty && h.hasSuccessor(e.Members):
 		return e, errSuperseded
 	}
-	if err := r.RecordVoter(h.addresses.Others(h.self.NodeID, e.Members)); err != nil {
-		return e, err
+	if !r.WasVoter {
+		if err := r.RecordVoter(h.addresses.Others(h.self.NodeID, e.Members)); err != nil {
+			return e, err
+		}
+		r.WasVoter = true
 	}
-	r.WasVoter = true
-	return h.requestReplacementAt(ctx, e.Self.NodeID)
+	return h.requestReplacement(ctx, e)
 }
 
 var errSuperseded = errors.New("another directory has replaced this one")
@@ -235,8 +264,10 @@ func (h *Host) hasSuccessor(voters []Replica) bool {
 }
 
 func (r *Rejoin) complete(ctx context.Context, h *Host, e membership.Exchange) error {
-	if err := r.Reset(r.WasVoter); err != nil {
-		return err
+	if r.Reset != nil {
+		if err := r.Reset(r.WasVoter); err != nil {
+			return err
+		}
 	}
 	if !r.WasVoter {
 		return h.completeJoin(e)

@@ -10,7 +10,6 @@ import (
 	"github.com/lni/dragonboat/v4"
 
 	"kvorum/internal/clock"
-	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
 	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/internal/transport"
@@ -18,7 +17,7 @@ import (
 
 // Replacing a controller that has lost its disk.
 //
-// The operator reformats the directory, which makes it a new replica, and runs Replace on it while the other controllers are running. The leader
+// A reformatted directory is a new replica, which requests the replacement (Rejoin) while the other controllers are running. The leader
 // removes the old replica from the membership and adds the new one. Both changes go through Raft, so a majority of the remaining controllers must
 // agree. The new replica starts empty and receives all state from the leader.
 //
@@ -55,18 +54,10 @@ func Replace(ctx context.Context, cfg Config, store *metadatalog.Store) error {
 		return fmt.Errorf("raft: the store in %s contains a log up to offset %d, but a replacement controller must start with an empty directory",
 			cfg.Dir, end)
 	}
-	last := errors.New("no controller responded")
-	for {
-		e, err := h.requestReplacement(ctx)
-		if err == nil {
-			return h.completeReplacement(ctx, e)
-		}
-		if ctx.Err() != nil {
-			return fmt.Errorf("raft: node %d was not replaced: %w", cfg.NodeID, last)
-		}
-		last = err
-		clock.Sleep(ctx, replaceEvery)
+	if err := (&Rejoin{Empty: true, WasVoter: true}).Run(ctx, cfg); err != nil {
+		return fmt.Errorf("raft: node %d was not replaced: %w", cfg.NodeID, err)
 	}
+	return nil
 }
 
 // completeReplacement persists the membership in which this replica has replaced the lost one, and waits until the other voters have applied it.
@@ -81,32 +72,41 @@ func (h *Host) completeReplacement(ctx context.Context, e membership.Exchange) e
 	return nil
 }
 
-// requestReplacement sends a replace request to each peer in turn, until one responds that this replica is a member.
-func (h *Host) requestReplacement(ctx context.Context) (membership.Exchange, error) {
-	var why error
-	for _, p := range h.cfg.Peers {
-		if p.NodeID == h.self.NodeID {
-			continue
-		}
-		e, err := h.requestReplacementAt(ctx, p.NodeID)
-		if err == nil {
-			return e, nil
-		}
-		why = errors.Join(why, err)
+// requestReplacement sends a replace request to the leader, whose last response is given. It fails unless this replica is then a member.
+func (h *Host) requestReplacement(ctx context.Context, leader membership.Exchange) (membership.Exchange, error) {
+	if err := h.checkPredecessorStopped(ctx, leader); err != nil {
+		return leader, err
 	}
-	if why == nil {
-		why = errors.New("no other controller is configured")
-	}
-	return membership.Exchange{}, why
-}
-
-// requestReplacementAt sends a replace request to one peer. It fails unless the peer responds that this replica is a member.
-func (h *Host) requestReplacementAt(ctx context.Context, peer kafka.NodeID) (membership.Exchange, error) {
-	e, err := h.transport.Exchange(ctx, peer, membership.Exchange{Self: h.self, Replace: true})
+	e, err := h.transport.Exchange(ctx, leader.Self.NodeID, membership.Exchange{Self: h.self, Replace: true})
 	if err == nil && (!e.Settled || !slices.Contains(e.Members, h.self)) {
-		err = fmt.Errorf("node %d: %q", peer, e.Why)
+		err = fmt.Errorf("node %d: %q", leader.Self.NodeID, e.Why)
 	}
 	return e, err
+}
+
+var errStillRunning = errors.New("another process with this node ID is running and cannot be replaced; stop one of the two")
+
+// checkPredecessorStopped fails if any voter is in contact with the voter that this replica would replace. The leader's own check dials the node's
+// address, which is not enough: after a forced deletion of a pod, the name leads to the new pod while the old one keeps its connections.
+func (h *Host) checkPredecessorStopped(ctx context.Context, leader membership.Exchange) error {
+	i := slices.IndexFunc(leader.Members, func(r Replica) bool { return r.NodeID == h.self.NodeID && r != h.self })
+	if i < 0 {
+		return nil
+	}
+	old := leader.Members[i]
+	followers := slices.DeleteFunc(slices.Clone(leader.Members), func(r Replica) bool { return r == old || r == leader.Self })
+	for _, peer := range append([]Replica{leader.Self}, followers...) {
+		once, cancel := context.WithTimeout(ctx, exchangeTimeout)
+		running, err := h.transport.InContact(once, peer, old)
+		cancel()
+		if running {
+			return fmt.Errorf("node %d is in contact with %v: %w", peer.NodeID, old, errStillRunning)
+		}
+		if err != nil && peer == leader.Self { // A follower may be down.
+			return err
+		}
+	}
+	return nil
 }
 
 // replace performs a replacement on the leader. Each step is conditional on the membership that was read, and replace returns immediately if nothing
@@ -164,7 +164,7 @@ func (h *Host) replace(ctx context.Context, by Replica) error {
 
 // removeLost removes a replica from the membership. It fails if the replica is running, which indicates an operator error.
 func (h *Host) removeLost(ctx context.Context, r Replica, change uint64) error {
-	if h.transport.Probe(ctx, r) == nil {
+	if h.transport.Responds(ctx, r) {
 		return fmt.Errorf("%v is running and cannot be replaced", r)
 	}
 	if err := h.node.SyncRequestDeleteReplica(ctx, membership.ShardID, uint64(r.ID()), change); err != nil {

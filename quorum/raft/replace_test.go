@@ -2,11 +2,14 @@ package raft
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/testcert"
 	"kvorum/quorum/raft/internal/membership"
 )
 
@@ -172,5 +175,113 @@ func TestReplaceRejected(t *testing.T) {
 	}
 	if err := try(1500 * time.Millisecond); err == nil {
 		t.Error("a controller was replaced without a majority")
+	}
+}
+
+// The node's address can lead to the new process while the old one keeps its connections, as after a forced deletion of a pod.
+func TestReplaceRejectedWhileTheOldVoterOnlyKeepsItsConnections(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader, claim := c.lead()
+	c.caughtUp(claim.End)
+	old := c.nodes[leader.cfg.NodeID%3]
+	double := &testNode{t: t, cfg: old.cfg}
+	double.reformat(t)
+	defer double.stop()
+	h, err := New(double.cfg, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	view := membership.Exchange{Self: leader.cfg.replica(), Members: *leader.host.members.Load()}
+	until(t, "the old voter is found", func() bool { return errors.Is(h.checkPredecessorStopped(t.Context(), view), errStillRunning) })
+	old.stop()
+	until(t, "the old voter counts as stopped", func() bool { return h.checkPredecessorStopped(t.Context(), view) == nil })
+}
+
+// A replaced voter never dials its own node, so it must learn of its removal from the followers if its successor is the leader.
+func TestReplacedVoterLearnsOfItsRemovalFromAFollower(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	_, claim := c.lead()
+	c.caughtUp(claim.End)
+	successor := c.nodes[0]
+	successor.stop()
+	old := &testNode{t: t, cfg: successor.cfg}
+	old.cfg.ListenAddress = freeAddress(t)
+	defer old.stop()
+	successor.reformat(t)
+	ctx, cancel := testContext(t)
+	defer cancel()
+	if err := errors.Join(Replace(ctx, successor.cfg, successor.store), successor.start()); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the successor leads", func() bool {
+		for _, n := range c.nodes[1:] {
+			_ = n.host.TransferLeadership(successor.cfg.NodeID) // It fails while a transfer is in progress.
+		}
+		return successor.host.leads.now.Load().Self
+	})
+	for _, n := range c.nodes[1:] { // A former leader forgets the removal only in a restart.
+		n.host.removed.Store(nil)
+	}
+	if err := old.start(); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-old.host.Removed():
+	case <-ctx.Done():
+		t.Fatal("the old voter has not learned of its removal")
+	}
+}
+
+// After an interrupted attempt, a former voter must still find a leader that its configuration lacks.
+func TestReplaceFindsALeaderThatIsNotConfigured(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader, claim := c.lead()
+	c.caughtUp(claim.End)
+	lost := c.nodes[leader.cfg.NodeID%3]
+	lost.stop()
+	lost.reformat(t)
+	cfg := lost.cfg
+	cfg.Peers = slices.DeleteFunc(slices.Clone(cfg.Peers), func(p Peer) bool { return p.NodeID == leader.cfg.NodeID })
+	ctx, cancel := testContext(t)
+	defer cancel()
+	if err := errors.Join(Replace(ctx, cfg, lost.store), lost.start()); err != nil {
+		t.Fatal(err)
+	}
+	c.caughtUp(claim.End)
+}
+
+// A controller that was formatted as the only one must not form a second quorum after others have joined the first.
+func TestEmptyFirstControllerFindsTheControllersThatJoinedLater(t *testing.T) {
+	t.Parallel()
+	c, ca := newCluster(t, 1), testcert.New(t, "controllers")
+	first := c.nodes[0]
+	first.cfg.TLS = mutualTLS(t, ca)
+	c.start()
+	for id := 2; id <= 3; id++ {
+		n := c.joining(id)
+		n.cfg.TLS = mutualTLS(t, ca)
+		if err := n.start(); err != nil {
+			t.Fatal(err)
+		}
+		_, claim := c.change(n.promote)
+		c.caughtUp(claim.End)
+	}
+	first.stop()
+	first.reformat(t)
+	h, err := New(first.cfg, first.store)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if err := h.listen(); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "another controller dials", func() bool { return h.boot.Load().Witness() != kafka.NoNode }) // A busy machine can exceed witnessWait.
+	exists, ok := errors.AsType[*QuorumExistsError](h.bootstrap(t.Context()))
+	if !ok || len(exists.Peers) != 1 {
+		t.Fatalf("got %+v, want the address of another controller", exists)
 	}
 }

@@ -79,8 +79,6 @@ func TestLostDisk(t *testing.T) {
 	lost.Kill()
 	s.create("while-away")
 	s.loseDisk(lost)
-	s.refuseReformatted(lost, before)
-	s.loseDisk(lost)
 
 	now := s.replace(lost, before)
 	cluster.StartReady(ctx, t, lost)
@@ -164,7 +162,7 @@ func (s *operator) replaceReformatted(n *cluster.Node, first quorumStatus) {
 	s.t.Helper()
 	n.Kill()
 	s.loseDisk(n)
-	s.refuseReformatted(n, first)
+	s.reformat(n, first)
 	if out, code := s.run("storage", "replace-controller", "-c", n.PropertiesFile()); code != 0 {
 		s.t.Fatalf("replace-controller on a formatted disk: exit status %d\n%s", code, out)
 	}
@@ -205,6 +203,28 @@ func (s *operator) launch(args ...string) func() (string, int) {
 		}
 		return out.String() + stderr.String(), cmd.ProcessState.ExitCode()
 	}
+}
+
+// must runs a command that must succeed.
+func (s *operator) must(args ...string) {
+	s.t.Helper()
+	if out, code := s.run(args...); code != 0 {
+		s.t.Fatalf("%v: exit status %d\n%s", args, code, out)
+	}
+}
+
+// activate restarts the active controller until n is elected.
+func (s *operator) activate(n *cluster.Node) {
+	s.t.Helper()
+	s.WaitUntil(n.String()+" is active", func() bool {
+		s.healthy()
+		active := s.node(s.Quorum.Active(s.ctx, s.t))
+		if active != n {
+			active.Kill()
+			cluster.StartReady(s.ctx, s.t, active)
+		}
+		return active == n
+	})
 }
 
 // expectFailure runs a command that must fail and print each of the words.
@@ -324,16 +344,14 @@ func (s *operator) refuseRunning(n *cluster.Node) {
 	}
 }
 
-// refuseReformatted formats the lost disk with the original initial controllers. The server must fail to start on it, and name the replace-controller
-// command.
-func (s *operator) refuseReformatted(n *cluster.Node, q quorumStatus) {
+// reformat formats a lost disk with the original initial controllers.
+func (s *operator) reformat(n *cluster.Node, q quorumStatus) {
 	s.t.Helper()
 	var voters []string
 	for _, v := range q.Voters {
 		voters = append(voters, fmt.Sprintf("%d@%s:%s", v.ID, v.Address, v.DirectoryID))
 	}
 	n.Format(s.ctx, s.t, s.Quorum.ClusterID, "--initial-controllers", strings.Join(voters, ","), "--release-version", "4.3-IV0")
-	s.expectFailure([]string{"kvorum storage replace-controller"}, "server", "--config", n.PropertiesFile())
 }
 
 // replace runs `kvorum storage replace-controller` and returns the new directory ID.
@@ -375,28 +393,14 @@ func TestReplaceAfterTheQuorumHasGrown(t *testing.T) {
 	s := startQuorum(ctx, t, 3, "")
 	first, lost := s.status(1), s.node(0)
 	added := s.join(0) // The lowest ID is the first to start an election.
-	must := func(args ...string) {
-		t.Helper()
-		if out, code := s.run(args...); code != 0 {
-			t.Fatalf("%v: exit status %d\n%s", args, code, out)
-		}
-	}
-	must(s.changeCommand("add", added.ID)...)
+	s.must(s.changeCommand("add", added.ID)...)
 	for _, reformatted := range []bool{false, true} {
-		s.WaitUntil("the added controller is active", func() bool {
-			s.healthy()
-			active := s.node(s.Quorum.Active(ctx, t))
-			if active != added {
-				active.Kill()
-				cluster.StartReady(ctx, t, active)
-			}
-			return active == added
-		})
+		s.activate(added)
 		lost.Kill()
 		if s.loseDisk(lost); reformatted {
-			s.refuseReformatted(lost, first)
+			s.reformat(lost, first)
 		}
-		must("storage", "replace-controller", "-c", lost.PropertiesFile())
+		s.must("storage", "replace-controller", "-c", lost.PropertiesFile())
 		cluster.StartReady(ctx, t, lost)
 		s.healthy()
 	}

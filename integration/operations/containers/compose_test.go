@@ -35,8 +35,7 @@ func TestCompose(t *testing.T) {
 	m.checkOrder(nodes[2])
 }
 
-// TestLostVolume checks that a node with a lost volume formats its storage but does not resume voting, and that one command adds it back to the
-// quorum.
+// TestLostVolume checks that a node with a lost volume formats its storage and rejoins the quorum.
 func TestLostVolume(t *testing.T) {
 	m, nodes := startCompose(t, 3)
 	m.produceOrder(nodes[0])
@@ -46,8 +45,6 @@ func TestLostVolume(t *testing.T) {
 	if err := os.RemoveAll(volume); err != nil {
 		t.Fatal(err)
 	}
-	m.expectExit(lost, "storage replace-controller")
-	m.expectOutput(lost, "replaced", "", "storage", "replace-controller")
 	m.start(lost)
 	m.until(lost, "cluster", "health")
 	m.checkOrder(lost)

@@ -21,7 +21,7 @@ func (m *machine) restart(s set, pod container) {
 // TestKubernetes checks that the pods in the manifests form a cluster. The cluster must stay healthy and keep its records through rolling updates of
 // both StatefulSets, which change the pod addresses, and through the loss of a broker's and a controller's persistent volume claim.
 func TestKubernetes(t *testing.T) {
-	manifests := readObjects(t, "1")
+	manifests := readObjects(t)
 	controllers, brokers := manifests.set(t, "controller"), manifests.set(t, "broker")
 	if len(controllers.pods) != 3 || len(brokers.pods) != 3 {
 		t.Fatalf("the manifests have %d controllers and %d brokers, want 3 of each", len(controllers.pods), len(brokers.pods))
@@ -51,7 +51,9 @@ func TestKubernetes(t *testing.T) {
 	m.lose(brokers.pods[1])
 	m.start(brokers.pods[1])
 	m.until(brokers.pods[1], brokers.startupProbe[1:]...)
-	m.replaceController(controllers, manifests.job(t, "replace-controller-1"))
+	m.lose(controllers.pods[1])
+	m.start(controllers.pods[1])
+	m.until(controllers.pods[1], controllers.startupProbe[1:]...)
 	m.stop(controllers.pods[0]) // The quorum now depends on the replaced controller.
 	create := "compat kafka-topics --bootstrap-server localhost:9092 --create --if-not-exists --topic invoices"
 	m.until(brokers.pods[1], strings.Fields(create)...)
@@ -68,20 +70,4 @@ func (m *machine) lose(pod container) {
 			m.Fatal(err)
 		}
 	}
-}
-
-// replaceController deletes the volume of controller 1 and checks that the controller fails to start until the replacement job has run.
-func (m *machine) replaceController(controllers set, job container) {
-	m.Helper()
-	lost := controllers.pods[1]
-	m.lose(lost)
-	m.expectExit(lost, "storage replace-controller")
-	m.assignAddresses(job)
-	m.installCertificate(job)
-	m.expectOutput(job, "replaced", "", job.args...)
-	if out, err := m.run(job, "", job.args...); err == nil || !strings.Contains(out, "is already a member of the quorum") {
-		m.Errorf("second run of the job: got %q, %v, want an already-a-member error", out, err)
-	}
-	m.start(lost)
-	m.until(lost, controllers.startupProbe[1:]...)
 }

@@ -97,20 +97,6 @@ func (m *machine) stop(c container) {
 	}
 }
 
-// expectExit starts a container and checks that it exits with a message that contains why.
-func (m *machine) expectExit(c container, why string) {
-	m.Helper()
-	m.start(c)
-	select {
-	case <-m.running[c.name].Done():
-	case <-time.After(waitTimeout):
-		m.Fatalf("%s is still running, want an exit with %q", c.name, why)
-	}
-	if output := m.running[c.name].Tail(); !strings.Contains(output, why) {
-		m.Errorf("%s exited without printing %q:\n%s", c.name, why, output)
-	}
-}
-
 // run runs a kvorum command in a container.
 func (m *machine) run(c container, input string, args ...string) (string, error) {
 	command := m.command(c, args)

@@ -31,12 +31,6 @@ type manifest struct {
 		Template    struct {
 			Spec struct {
 				Containers []podContainer
-				Volumes    []struct {
-					Name                  string
-					PersistentVolumeClaim struct {
-						ClaimName string `yaml:"claimName"`
-					} `yaml:"persistentVolumeClaim"`
-				}
 			}
 		}
 		VolumeClaimTemplates []struct{ Metadata struct{ Name string } } `yaml:"volumeClaimTemplates"`
@@ -91,8 +85,8 @@ type objects struct {
 	configMaps map[string]map[string]string
 }
 
-// readObjects reads all manifests, replacing the placeholder NUMBER with number.
-func readObjects(t *testing.T, number string) *objects {
+// readObjects reads all manifests.
+func readObjects(t *testing.T) *objects {
 	t.Helper()
 	files, err := filepath.Glob(testrepo.Path("deploy/kubernetes/*.yaml"))
 	if err != nil || len(files) == 0 {
@@ -104,7 +98,6 @@ func readObjects(t *testing.T, number string) *objects {
 		if err != nil {
 			t.Fatal(err)
 		}
-		text = bytes.ReplaceAll(text, []byte("NUMBER"), []byte(number))
 		for documents := yaml.NewDecoder(bytes.NewReader(text)); ; {
 			var m manifest
 			if err := documents.Decode(&m); errors.Is(err, io.EOF) {
@@ -158,20 +151,6 @@ func (o *objects) set(t *testing.T, name string) set {
 		})
 	}
 	return s
-}
-
-// job returns the pod of the named Job.
-func (o *objects) job(t *testing.T, name string) container {
-	t.Helper()
-	spec := &o.find(t, "Job", name).Spec.Template.Spec
-	claims := map[string]string{}
-	for _, v := range spec.Volumes {
-		if claim := v.PersistentVolumeClaim.ClaimName; claim != "" {
-			claims[v.Name] = claim
-		}
-	}
-	c := &spec.Containers[0]
-	return container{name: name, args: c.Args, environment: c.environment(name, "", o.configMaps), claims: c.mounted(claims)}
 }
 
 // mounted returns the container's persistent volume claims by mount path.

@@ -63,7 +63,7 @@ func (m *machine) awaitProbes(s set, pod container) {
 }
 
 func TestProbesAndPreStopWorkOnASecuredCluster(t *testing.T) {
-	manifests := readObjects(t, "1")
+	manifests := readObjects(t)
 	controllers, brokers := manifests.set(t, "controller"), manifests.set(t, "broker")
 	m, ca := newMachine(t, 6), testcert.New(t, "listeners")
 	m.issueCertificate(controllers.pods...)

@@ -56,8 +56,6 @@ func (f *fixture) testCompose(t *testing.T) {
 	m.expect("docker inspect $(docker compose ps --quiet) | grep -c KAFKA_LOG_RETENTION_HOURS=24", "3")
 	m.await(allHealthy)
 
-	m.run("docker compose rm --stop --force kvorum-1", "docker volume rm compose_node-1", "docker compose up -d kvorum-1")
-	m.await("docker compose logs kvorum-1 | grep replace-controller")
 	m.run(script("Lost Compose volume", 0))
 	m.await(allHealthy)
 	m.expect(consumeOrders, "first")

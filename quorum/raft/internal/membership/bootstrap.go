@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -29,10 +30,16 @@ type agreement struct {
 	origin    Origin
 	responses map[kafka.NodeID]Exchange // the latest response from each peer
 	why       map[kafka.NodeID]string   // why a peer's response is missing or unusable
+	// witness is a controller that has sent a Raft message for another instance of this controller, or kafka.NoNode. Only a settled controller sends
+	// Raft messages. The witness may have joined the quorum later, and may therefore be missing from peers.
+	witness kafka.NodeID
 }
 
+// ErrQuorumExists means that the cluster has a quorum of which this replica is not a member, and that this replica has no log of its own.
+var ErrQuorumExists = errors.New("the cluster already has a quorum, and this controller's directory is empty")
+
 func newAgreement(self Replica, peers []Peer, o Origin) *agreement {
-	return &agreement{self: self, peers: peers, origin: o, responses: map[kafka.NodeID]Exchange{}, why: map[kafka.NodeID]string{}}
+	return &agreement{self: self, peers: peers, origin: o, responses: map[kafka.NodeID]Exchange{}, why: map[kafka.NodeID]string{}, witness: kafka.NoNode}
 }
 
 // vector returns this replica and the last known replica of each peer.
@@ -85,6 +92,9 @@ func (a *agreement) settle() (*settled, error) {
 			return &settled{members: e.Members, origin: e.Origin}, nil
 		}
 	}
+	if a.witness != kafka.NoNode && a.origin == (Origin{}) { // An imported log is meant to succeed the earlier quorum.
+		return nil, fmt.Errorf("%w: node %d knows another replica of node %d", ErrQuorumExists, a.witness, a.self.NodeID)
+	}
 	vector := a.vector()
 	if len(vector) != len(a.peers) {
 		return nil, nil
@@ -99,13 +109,16 @@ func (a *agreement) settle() (*settled, error) {
 
 // included checks that this exact instance is a member of a settled quorum.
 func (a *agreement) included(e Exchange) error {
+	if slices.Contains(e.Members, a.self) {
+		return nil
+	}
+	if a.origin == (Origin{}) {
+		return fmt.Errorf("%w: node %d reports the voters %v", ErrQuorumExists, e.Self.NodeID, e.Members)
+	}
 	for _, r := range e.Members {
-		if r == a.self {
-			return nil
-		}
 		if r.NodeID == a.self.NodeID || r.DirectoryID == a.self.DirectoryID {
 			return fmt.Errorf("raft: node %d is known to the quorum (according to node %d) as %v, but this directory is %v: its disk was lost or reformatted, and a "+
-				"replica that has lost its votes must not rejoin with its old identity; run `kvorum storage replace-controller`",
+				"replica that has lost its votes must not rejoin with its old identity; empty the directory and run `kvorum storage replace-controller`",
 				a.self.NodeID, e.Self.NodeID, r, a.self)
 		}
 	}
@@ -193,6 +206,20 @@ func (b *Bootstrapper) RecordFailure(node kafka.NodeID, err error) {
 	b.a.why[node] = err.Error()
 }
 
+// RecordWitness records that a controller has sent a Raft message for another instance of this controller.
+func (b *Bootstrapper) RecordWitness(node kafka.NodeID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.a.witness = node
+}
+
+// Witness returns the node of the last RecordWitness, or kafka.NoNode.
+func (b *Bootstrapper) Witness() kafka.NodeID {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.a.witness
+}
+
 // Run polls the peers until the membership is settled or ctx is done. The caller must persist the result before it uses it.
 func (b *Bootstrapper) Run(ctx context.Context) (*File, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -222,7 +249,8 @@ func (b *Bootstrapper) Run(ctx context.Context) (*File, error) {
 			return nil, fmt.Errorf("raft: stopped while waiting for the quorum to form: %w", ctx.Err())
 		case <-changed:
 		case <-report.C:
-			b.logger.Info("raft: waiting for the other controllers to form the quorum", "missing", b.Missing())
+			b.logger.Info("raft: waiting for the other controllers to form the quorum", "missing", b.Missing(),
+				"remedy", "start the missing controllers; if the cluster has run before, keep their disks, because they may have the only copy of the metadata")
 		}
 	}
 }

@@ -127,9 +127,9 @@ func TestSettledQuorum(t *testing.T) {
 		words   string
 	}{
 		{"member", []Replica{one, two}, Origin{}, ""},
-		{"member with an old instance", []Replica{{1, testDirectory(1), 10}, two}, Origin{}, "replace-controller"},
-		{"member with a different directory", []Replica{{1, testDirectory(9), 11}, two}, Origin{}, "replace-controller"},
-		{"not a member", []Replica{two}, Origin{}, "does not include node 1"},
+		{"member with an old instance", []Replica{{1, testDirectory(1), 10}, two}, Origin{}, "already has a quorum"},
+		{"member with a different directory", []Replica{{1, testDirectory(9), 11}, two}, Origin{}, "already has a quorum"},
+		{"not a member", []Replica{two}, Origin{}, "already has a quorum"},
 		{"different origin", []Replica{one, two}, Origin{Base: 5}, "import the same directories"},
 	}
 	for _, test := range tests {
@@ -167,7 +167,27 @@ func TestSettledPeerOverridesConfiguredDirectory(t *testing.T) {
 	}
 	a = newAgreement(one, peers, Origin{})
 	a.recordResponse(peers[1], Exchange{Self: replaced, Settled: true, Members: []Replica{{1, testDirectory(1), 10}, replaced}}, nil)
-	if s, err := a.settle(); s != nil || err == nil || !strings.Contains(err.Error(), "replace-controller") {
+	if s, err := a.settle(); s != nil || err == nil || !strings.Contains(err.Error(), "already has a quorum") {
 		t.Errorf("non-member: got %v, %v", s, err)
+	}
+}
+
+// An imported log is never replaced automatically, and it may form a quorum although a controller of the earlier quorum still runs.
+func TestOnlyAnEmptyControllerYieldsToAnExistingQuorum(t *testing.T) {
+	t.Parallel()
+	peers := []Peer{{NodeID: 1, DirectoryID: testDirectory(1)}, {NodeID: 2, DirectoryID: testDirectory(2)}}
+	one, two := Replica{1, testDirectory(1), 11}, Replica{2, testDirectory(2), 22}
+	for origin, empty := range map[Origin]bool{{}: true, {Base: 5}: false} {
+		a := newAgreement(one, peers, origin)
+		a.recordResponse(peers[1], Exchange{Self: two, Members: []Replica{one, two}, Origin: origin}, nil)
+		a.witness = 4
+		if s, err := a.settle(); errors.Is(err, ErrQuorumExists) != empty || (s == nil) != empty {
+			t.Errorf("%v with a witness: got %v, %v", origin, s, err)
+		}
+		a = newAgreement(one, peers, origin)
+		a.recordResponse(peers[1], Exchange{Self: two, Settled: true, Members: []Replica{{1, testDirectory(1), 10}, two}, Origin: origin}, nil)
+		if _, err := a.settle(); err == nil || errors.Is(err, ErrQuorumExists) != empty {
+			t.Errorf("%v with a settled peer: got %v", origin, err)
+		}
 	}
 }

@@ -125,6 +125,12 @@ func (t *Transport) Probe(ctx context.Context, r membership.Replica) error {
 	return err
 }
 
+// Responds reports whether a process of a replica responds at its node's address, even if it is still starting.
+func (t *Transport) Responds(ctx context.Context, r membership.Replica) bool {
+	err := t.Probe(ctx, r)
+	return err == nil || errors.Is(err, errStarting)
+}
+
 const (
 	// dialsToProve and pauseToProve control the retries. A dying process closes its sockets one at a time, so it may briefly still accept connections.
 	dialsToProve = 20

@@ -122,3 +122,18 @@ func (t *Transport) CheckDuplicate(ctx context.Context, members []membership.Rep
 		}
 	}
 }
+
+// InContact reports whether peer has recently received a message from the replica r. It runs the duplicate check in the name of r, which every
+// release responds to, and sends no Raft message.
+func (t *Transport) InContact(ctx context.Context, peer, r membership.Replica) (bool, error) {
+	cfg := t.cfg
+	cfg.Self, cfg.Address = r, ""
+	switch err := New(cfg, t.handler).Probe(ctx, peer); {
+	case errors.Is(err, errDuplicateProcess):
+		return true, nil
+	case errors.Is(err, ErrRemoved):
+		return false, nil
+	default:
+		return false, err
+	}
+}

@@ -204,8 +204,10 @@ func (t *Transport) rejectReason(h hello) string {
 	case h.purpose == purposeRefused:
 		return "a connection cannot start with a rejection"
 	case h.target != t.id:
-		return fmt.Sprintf("this is replica %016x, not %016x: one of the two controllers was reformatted; if it lost its disk, stop it and run `kvorum storage "+
-			"replace-controller`", uint64(t.id), uint64(h.target))
+		address, _ := decodeHelloText(h.text)
+		t.handler.Misdirected(h.senderNode, address)
+		return fmt.Sprintf("this is replica %016x, not %016x: one of the two controllers was reformatted; if it lost its disk and does not rejoin by itself, "+
+			"stop it and run `kvorum storage replace-controller`", uint64(t.id), uint64(h.target))
 	case h.sender == t.id || h.sender == 0:
 		return fmt.Sprintf("invalid sender replica ID %016x", uint64(h.sender))
 	case t.handler.IsRemoved(h.sender):

@@ -46,6 +46,8 @@ type Handler interface {
 	IsRemoved(peer membership.ReplicaID) bool
 	// RemovalReported is called when a peer reports that the local replica has been removed.
 	RemovalReported()
+	// Misdirected is called when a controller of this cluster tries to send Raft messages to another replica of the local node.
+	Misdirected(sender kafka.NodeID, address string)
 	// Disconnected is called when a peer's inbound message connection closes.
 	Disconnected(peer membership.ReplicaID)
 	// Withdrawn reports whether all incoming Raft messages and snapshots must be dropped.

@@ -46,6 +46,7 @@ func (testHandler) IsRemoved(membership.ReplicaID) bool                       { 
 func (testHandler) BeforeSnapshot()                                           {}
 func (testHandler) RemovalReported()                                          {}
 func (testHandler) Disconnected(membership.ReplicaID)                         {}
+func (testHandler) Misdirected(kafka.NodeID, string)                          {}
 func (testHandler) Withdrawn() bool                                           { return false }
 func (testHandler) Keepalive(Silence, time.Time) (m raftpb.Message, due bool) { return m, false }
 

@@ -20,6 +20,7 @@ import (
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/node"
@@ -45,6 +46,7 @@ func replaceCommand() *cobra.Command {
 			"The command gets the IDs from the other controllers, formats the directory if necessary, and\n" +
 			"replaces the old directory with the new one in the quorum. It connects with this node's own TLS and\n" +
 			"SASL settings.\n\n" +
+			"A controller that formats its own storage, as in a container, rejoins without this command.\n\n" +
 			"If only __cluster_metadata-0 is lost, leave the rest of log.dirs in place, so that the broker of a\n" +
 			"combined node keeps its partitions.\n\n" +
 			"The command fails if the old controller still responds. It requires a majority of the controllers;\n" +
@@ -170,12 +172,17 @@ func joinQuorum(ctx context.Context, cfg *config.Node, voters []nodedir.Voter) (
 	if err != nil {
 		return err
 	}
+	lock, err := vfs.Default.Lock(filepath.Join(cfg.MetadataLogDir, nodedir.LockFile))
+	if err != nil {
+		return fmt.Errorf("lock %s: %w; stop the node first, or let it rejoin by itself", cfg.MetadataLogDir, err)
+	}
+	defer lock.Close()
 	identity, meta, err := node.ReadController(cfg)
 	if err != nil {
 		return err
 	}
 	identity.Voters = voters // A directory that was already formatted can lack the active controller.
-	raftConfig, err := node.RaftConfig(cfg, meta, identity, logger)
+	raftConfig, err := node.RaftConfig(cfg, meta, node.JoiningIdentity(identity), logger)
 	if err != nil {
 		return err
 	}
