@@ -49,8 +49,8 @@ type BalancePlan struct {
 }
 
 // PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
-// the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan increases the number of
-// racks that a partition spans if possible, and reduces it only if a drained broker's rack has no other broker for the replica. Disk space limits the
+// the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan spreads each partition
+// as evenly over the racks as it can, and worsens the spread only if the brokers that remain and are not cordoned allow nothing else. Disk space limits the
 // plan only with AllGoals. Otherwise, a warning names each broker whose disk the plan would fill beyond 90%.
 //
 // A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
@@ -74,6 +74,11 @@ func PlanBalance(ctx context.Context, cl connection.Cluster, o Balance) (*Balanc
 		return nil, err
 	}
 	model := clusterModel(ctx, c, m, o.Topics, nil)
+	if len(topicpart.Without(o.Onto, m.Brokers.NodeIDs())) > 0 { // Any other broker that is down ends up without replicas.
+		if err := addFencedBrokers(ctx, c, &model); err != nil {
+			return nil, err
+		}
+	}
 	if err := addTopicConfigs(ctx, c, model.Partitions); err != nil {
 		return nil, err
 	}
@@ -89,7 +94,7 @@ func (o Balance) checkIdle(ctx context.Context, c *conn.Cluster) error {
 	return checkNotMoving(moving, func(topic string, _ int32) bool { return len(o.Topics) == 0 || slices.Contains(o.Topics, topic) })
 }
 
-// plan balances a cluster, of which the model lists the live brokers.
+// plan balances a cluster. The model may lack brokers that are down.
 func (o Balance) plan(model balance.Cluster) (*BalancePlan, error) {
 	if err := o.selectBrokers(&model); err != nil {
 		return nil, err
@@ -182,12 +187,15 @@ func (o Balance) plannerOptions() balance.Options {
 func (o Balance) selectBrokers(model *balance.Cluster) error {
 	var live []int32
 	for _, b := range model.Brokers {
-		live = append(live, b.ID)
+		if b.State == balance.Live {
+			live = append(live, b.ID)
+		}
 	}
 	targets, err := o.targetBrokers(model.Partitions, live)
 	if err != nil {
 		return err
 	}
+	model.Brokers = slices.DeleteFunc(model.Brokers, func(b balance.Broker) bool { return b.State != balance.Live && !slices.Contains(targets, b.ID) })
 	for i, b := range model.Brokers {
 		model.Brokers[i].Draining = !slices.Contains(targets, b.ID)
 	}

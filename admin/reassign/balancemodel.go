@@ -49,6 +49,20 @@ func clusterModel(ctx context.Context, c *conn.Cluster, m kadm.Metadata, names [
 	return model
 }
 
+// addFencedBrokers adds the registered brokers that the model lacks as down, because their racks matter. Apache Kafka before 4.0 does not list them.
+func addFencedBrokers(ctx context.Context, c *conn.Cluster, model *balance.Cluster) error {
+	described, err := c.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	for _, b := range described.Brokers {
+		if !slices.ContainsFunc(model.Brokers, func(known balance.Broker) bool { return known.ID == b.NodeID }) {
+			model.Brokers = append(model.Brokers, balance.Broker{ID: b.NodeID, Rack: conn.OrEmpty(b.Rack), State: balance.Down})
+		}
+	}
+	return nil
+}
+
 // addLogDirs fills in the disks and sizes. dirs has an entry for each broker of the model. A partition has the size of its largest replica.
 func addLogDirs(model balance.Cluster, dirs [][]kmsg.DescribeLogDirsResponseDir) {
 	partitions := make(map[topicpart.Key]*balance.Partition, len(model.Partitions))

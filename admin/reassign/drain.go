@@ -29,6 +29,18 @@ func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Movi
 		return nil, err
 	}
 	model := clusterModel(ctx, c, m, nil, slices.Concat(moving, started))
+	if err := addFencedBrokers(ctx, c, &model); err != nil {
+		return nil, err
+	}
+	wanted, err := planDrain(model, broker)
+	if err != nil {
+		return nil, err
+	}
+	return wanted, checkDrained(m, broker, wanted, moving)
+}
+
+// planDrain returns the new replicas of the partitions that leave a broker.
+func planDrain(model balance.Cluster, broker int32) (map[string]map[int32][]int32, error) {
 	poolDirs(model.Brokers)
 	if i := slices.IndexFunc(model.Brokers, func(b balance.Broker) bool { return b.ID == broker }); i >= 0 {
 		model.Brokers[i].Draining = true
@@ -49,7 +61,7 @@ func PlanDrain(ctx context.Context, c *conn.Cluster, broker int32, moving []Movi
 	for _, move := range plan.Moves {
 		topicpart.Put(wanted, move.Topic, move.Partition, move.To)
 	}
-	return wanted, checkDrained(m, broker, wanted, moving)
+	return wanted, nil
 }
 
 // checkDrained returns an error if a plan leaves a replica on the broker. Callers unregister a broker whose plan is empty, so this must not depend on

@@ -109,7 +109,7 @@ func execute(c balance.Cluster, moves []balance.Move) balance.Cluster {
 		added, removed := without(m.To, m.From), without(m.From, m.To)
 		use(added, p.Bytes)
 		use(removed, -p.Bytes)
-		p.Replicas, p.ISR = m.To, append(without(p.ISR, removed), added...)
+		p.Replicas, p.ISR, p.Failed = m.To, append(without(p.ISR, removed), added...), without(p.Failed, removed)
 		if i := slices.IndexFunc(m.To, func(id int32) bool { return slices.Contains(p.ISR, id) && c.Brokers[id-1].State == balance.Live }); i >= 0 {
 			p.Leader = m.To[i]
 		}

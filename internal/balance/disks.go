@@ -76,7 +76,7 @@ func (s *state) diskUsageDestination(p *partition, b *broker) *broker {
 		return nil
 	}
 	i := slices.Index(p.now, b)
-	if to := s.destination(p, i, lowMark); to != nil && p.keepsRacks(i, to) {
+	if to := s.destination(p, i, lowMark); to != nil && p.keepsSpread(i, to) {
 		return to
 	}
 	return nil

@@ -54,8 +54,11 @@
 // These rules hold unless [Options.Force] is set.
 //
 // A partition is planned only if it has a live, in-sync leader. Replicas move only to live brokers that are neither draining nor cordoned. Each removed
-// replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. The number of racks does not fall, unless a
-// broker is lost or all brokers of a rack leave. All arrivals on a broker must fit into its fullest directory before any departure frees space.
+// replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. All arrivals on a broker must fit into
+// its fullest directory before any departure frees space.
+//
+// No move increases a partition's largest number of replicas in one rack, or reduces its number of racks, unless no other placement exists. A drain waits for
+// a broker in a better rack that is down, cordoned or full. A lost replica does not wait, and RackPlacement corrects its place later.
 //
 // # Determinism
 //
@@ -75,6 +78,7 @@
 //	model.go                  the input and output types
 //	plan.go                   the rounds; start here
 //	state.go, topics.go       the plan under construction, and the rules for a permitted change
+//	racks.go                  the rack rule, and the moves of RackPlacement
 //	shares.go, diskspace.go   even shares, tolerances and disk limits
 //	repair.go, place.go       RackPlacement, ReplicationFactor and Drain, and the choice of a destination
 //	disks.go                  DiskUsage

@@ -25,10 +25,10 @@ func (l *findingList) addPartition(kind FindingKind, goal Goal, broker int32, p 
 // findings returns the violations that remain in the planned state.
 func (s *state) findings() []Finding {
 	l := findingList{at: map[Finding]int{}}
-	vacate := s.vacateCauses()
+	leaving := s.newEvacuation()
 	for i := range s.partitions {
 		if p := &s.partitions[i]; !p.Frozen {
-			s.checkPartition(&l, p, vacate)
+			s.checkPartition(&l, p, leaving)
 		}
 	}
 	for i := range l.all {
@@ -43,21 +43,17 @@ func (s *state) findings() []Finding {
 	return l.all
 }
 
-func (s *state) checkPartition(l *findingList, p *partition, vacate []*cause) {
+func (s *state) checkPartition(l *findingList, p *partition, leaving evacuation) {
 	for i, b := range p.now {
-		if why := vacate[b.index]; why != nil {
+		if why := leaving.causeFor(p, b); why != nil {
 			l.addPartition(s.obstacle(p, i), why.goal, b.ID, p)
 		}
 	}
 	if s.ReplicationFactor > 0 && len(p.now) != s.ReplicationFactor && s.pursues(ReplicationFactor) {
 		l.addPartition(s.obstacle(p, len(p.now)), ReplicationFactor, -1, p)
 	}
-	if p.movable && len(s.racks) > 1 && s.pursues(RackPlacement) && p.sharesRack() {
-		if s.lacksRack(p) {
-			l.addPartition(s.rackObstacle(p), RackPlacement, -1, p)
-		} else {
-			l.addPartition(TooFewRacks, RackPlacement, -1, p)
-		}
+	if p.movable && len(s.racks) > 1 && s.pursues(RackPlacement) && p.mostCrowded() >= 0 {
+		l.addPartition(s.rackObstacle(p), RackPlacement, -1, p)
 	}
 	if p.outsideLeaderRacks() && s.pursues(LeaderRacks) {
 		l.addPartition(TooFewRacks, LeaderRacks, -1, p)
@@ -76,16 +72,22 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 		case b.disk.fill(p.size) == marks && (i == len(p.now) || s.mayVacateTo(p, i, b)):
 			return NoDiskSpace
 		default:
-			kind = TooFewRacks
+			kind = RackUnavailable
 		}
 	}
 	return kind
 }
 
-// rackObstacle returns why p does not use a rack that can receive replicas.
+// rackObstacle returns why replicas of p still share a rack.
 func (s *state) rackObstacle(p *partition) FindingKind {
+	if !s.isMisplaced(p) {
+		if s.spreadsBetter(p, s.stays) {
+			return RackUnavailable
+		}
+		return TooFewRacks
+	}
 	for i, b := range p.now {
-		if b.receives && p.coversRack(b.rack, i) {
+		if b.receives && !p.isLost(b) && s.hasEmptierRack(p, i, p.ownPeers(i), func(to *broker) bool { return to.receives }) {
 			return NoDiskSpace
 		}
 	}
@@ -101,8 +103,10 @@ func partitionMessage(f Finding) string {
 	switch {
 	case f.Goal == LeaderRacks:
 		return subject + " cannot be led from the topic's leader racks: check that those racks have live brokers with disk space and in-sync replicas"
-	case f.Goal == RackPlacement:
+	case f.Goal == RackPlacement && f.Kind == TooFewRacks:
 		problem = "cannot have each replica in a different rack"
+	case f.Goal == RackPlacement:
+		problem = "cannot be spread evenly over the racks"
 	case f.Broker < 0:
 		problem = "cannot reach the replication factor"
 	default:
@@ -113,11 +117,12 @@ func partitionMessage(f Finding) string {
 
 // obstacles explains why a partition cannot be placed, and what the operator can do.
 var obstacles = map[FindingKind]string{
-	NoSource:      "there is no live, in-sync leader to copy from: start a broker that has the data",
-	TooFewBrokers: "no other broker can receive a replica: add a broker, or lower the replication factor",
-	TooFewRacks:   "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
-	NoDiskSpace:   "no suitable broker has enough disk space: add disk space or brokers, or shorten the retention",
-	Uneven:        "the brokers that share a rack are down, draining or cordoned: start or uncordon them",
+	NoSource:        "there is no live, in-sync leader to copy from: start a broker that has the data",
+	TooFewBrokers:   "no other broker can receive a replica: add a broker, or lower the replication factor",
+	TooFewRacks:     "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
+	RackUnavailable: "the brokers in the racks with fewer replicas cannot receive one now: start, repair, uncordon or decommission them",
+	NoDiskSpace:     "no suitable broker has enough disk space: add disk space or brokers, or shorten the retention",
+	Uneven:          "the brokers that share a rack are down, draining, cordoned or faulty: start, repair or uncordon them",
 }
 
 func (s *state) checkBroker(b *broker) (found []Finding) {

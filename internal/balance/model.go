@@ -6,7 +6,7 @@ const Unknown = -1
 // Cluster is the planner's input. Plan does not modify it, so its slices may be shared with a metadata image. The order of brokers and partitions
 // does not affect the result, but partitions that are sorted by topic and index save a sort.
 type Cluster struct {
-	Brokers    []Broker // a broker that has replicas and is not listed counts as Down
+	Brokers    []Broker // a broker that has replicas and is not listed counts as Down, in an unknown rack
 	Partitions []Partition
 }
 
@@ -48,6 +48,8 @@ type Partition struct {
 	Replicas []int32 // the first is the preferred leader
 	ISR      []int32
 	Leader   int32 // -1 if there is none
+	// Failed lists the brokers whose replica is in a failed log directory and is not expected to return. It is replaced like a replica on a lost broker.
+	Failed []int32
 	// Dirs has, for each replica, the index of its directory in Broker.Dirs, or Unknown. It may be nil, and is needed only for brokers with several
 	// directories.
 	Dirs []int
@@ -94,7 +96,7 @@ type Options struct {
 	MinTraffic int64
 	// ReplicationFactor is the number of replicas that each partition should have; 0 keeps the current number.
 	ReplicationFactor int
-	// Force makes ReplicationFactor and Drain carry out an operator's request even if a partition has no leader, or ends up in fewer racks.
+	// Force makes ReplicationFactor and Drain carry out an operator's request even if a partition has no leader, or a better rack is cordoned.
 	Force bool
 }
 
@@ -104,7 +106,7 @@ type Goal string
 // The goals, in priority order.
 const (
 	RackPlacement     Goal = "rack-placement"
-	ReplicationFactor Goal = "replication-factor" // replace replicas on lost brokers, and apply Options.ReplicationFactor
+	ReplicationFactor Goal = "replication-factor" // replace lost replicas, and apply Options.ReplicationFactor
 	Drain             Goal = "drain"
 	DiskUsage         Goal = "disk-usage"
 	ReplicaCount      Goal = "replica-count"
@@ -155,6 +157,7 @@ type FindingKind string
 // The kinds of finding.
 const (
 	TooFewRacks       FindingKind = "too-few-racks"       // a partition would need a broker in another rack
+	RackUnavailable   FindingKind = "rack-unavailable"    // the brokers that would spread a partition better cannot receive a replica now
 	TooFewBrokers     FindingKind = "too-few-brokers"     // every broker that could receive a replica already has one
 	NoDiskSpace       FindingKind = "no-disk-space"       // no suitable broker has enough disk space
 	PartitionTooLarge FindingKind = "partition-too-large" // a single partition exceeds a broker's share of traffic

@@ -2,16 +2,16 @@ package balance
 
 // placement ranks a broker as the destination of a replica that has to move. Its fields are compared in order, and less is better.
 type placement struct {
-	sharesRack bool // with another replica
-	fill       mark
-	offRack    bool // the replica is the preferred leader, and the broker is outside the leader racks
-	cost       float64
+	peers   int // the other replicas in the rack
+	fill    mark
+	offRack bool // the replica is the preferred leader, and the broker is outside the leader racks
+	cost    float64
 }
 
 func (a placement) better(b placement) bool {
 	switch {
-	case a.sharesRack != b.sharesRack:
-		return b.sharesRack
+	case a.peers != b.peers:
+		return a.peers < b.peers
 	case a.fill != b.fill:
 		return a.fill < b.fill
 	case a.offRack != b.offRack:
@@ -21,7 +21,7 @@ func (a placement) better(b placement) bool {
 }
 
 // destination returns the best broker for the i-th replica of p, or for an additional replica if i is len(p.now). It returns nil if no broker has disk
-// space up to the mark. The destination is in a rack without another replica of p if possible.
+// space up to the mark. The destination is in the rack with the fewest other replicas of p.
 //
 // Among equally safe brokers it chooses the one that leaves the sum of the squared relative deviations from all even shares lowest. A busy replica
 // therefore goes to a quiet broker and an idle one to a broker with few replicas, which saves the lower goals from moving more data.
@@ -33,15 +33,21 @@ func (s *state) destination(p *partition, i int, limit mark) *broker {
 		}
 	}
 	for r := range s.racks {
-		s.racks[r].covered = p.coversRack(r, i)
+		s.racks[r].peers = p.peers(r, i)
+	}
+	// A replica on an unlisted broker may be in any rack, so only a move within the rack is certain to keep the spread.
+	if i < len(p.now) && p.now[i].leaving && !p.now[i].unlisted && !p.isLost(p.now[i]) {
+		for _, b := range p.now {
+			s.racks[p.now[i].rack].peers -= int(oneIf(b.unlisted))
+		}
 	}
 	pinned := i == 0 && len(p.LeaderRacks) > 0
 	source := &p.now[min(i, len(p.now)-1)].disk // irrelevant for an additional replica, whose limit is lastMark
 	var best *broker
 	var rank placement
 	for _, b := range s.brokers {
-		r := placement{sharesRack: s.racks[b.rack].covered}
-		if !b.receives || best != nil && r.sharesRack && !rank.sharesRack || !b.disk.accepts(p.size, source, limit) {
+		r := placement{peers: s.racks[b.rack].peers}
+		if !b.receives || best != nil && r.peers > rank.peers || !b.disk.accepts(p.size, source, limit) {
 			continue
 		}
 		r.fill, r.offRack = b.disk.fill(p.size), pinned && !p.prefers(b)

@@ -52,7 +52,7 @@ func TestDecisionsForOnePartition(t *testing.T) {
 		{"lost broker in a frozen partition", []int32{1, 3}, 0, func(b []balance.Broker, p *balance.Partition) { b[2].State, p.Frozen = balance.Lost, true }, ""},
 		{"lost broker whose rack is down", []int32{1, 3}, 0,
 			func(b []balance.Broker, _ *balance.Partition) { b[2].State, b[3].State = balance.Lost, balance.Down },
-			"replication-factor [1 2], rack-placement: too-few-racks"},
+			"replication-factor [1 2], rack-placement: rack-unavailable"},
 		{"lost leader without a successor", []int32{1, 3}, 0, func(b []balance.Broker, p *balance.Partition) { b[0].State, p.Leader = balance.Lost, -1 },
 			"replication-factor: no-source"},
 		{"lost broker without a spare", []int32{1, 2, 3, 4}, 0, func(b []balance.Broker, p *balance.Partition) { b[2].State, p.Excluded = balance.Lost, true },
@@ -61,11 +61,24 @@ func TestDecisionsForOnePartition(t *testing.T) {
 			func(b []balance.Broker, _ *balance.Partition) {
 				b[2].State, b[3].Dirs = balance.Lost, []balance.Dir{disk(80)}
 			}, "replication-factor [1 4]"},
+		{"failed directory", []int32{1, 3}, 0, func(_ []balance.Broker, p *balance.Partition) { p.ISR, p.Failed = []int32{1}, []int32{3} },
+			"replication-factor [1 4]"},
+		{"failed directory of the last in-sync replica", []int32{1, 3}, 0,
+			func(_ []balance.Broker, p *balance.Partition) { p.ISR, p.Failed = []int32{1}, []int32{1} }, "replication-factor: no-source"},
+		{"failed directory without a spare", []int32{1, 2, 3, 4}, 0,
+			func(_ []balance.Broker, p *balance.Partition) {
+				p.ISR, p.Failed, p.Excluded = []int32{1, 2, 4}, []int32{3}, true
+			},
+			"replication-factor: too-few-brokers"},
+		{"drain next to a broker in an unknown rack", []int32{1, 9}, 0,
+			func(b []balance.Broker, _ *balance.Partition) {
+				b[0].Draining, b[1].Dirs = true, []balance.Dir{disk(72)}
+			}, "drain [2 9]"},
 		{"broker that is down", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[2].State = balance.Down }, ""},
 		{"broker that is not listed", []int32{1, 9}, 0, nil, ""},
 		{"drain", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Draining = true }, "drain [2 3]"},
 		{"drain waits for its rack", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Draining, b[1].Cordoned = true, true },
-			"drain: too-few-racks"},
+			"drain: rack-unavailable"},
 		{"drain of a whole rack", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[0].Draining, b[1].Draining = true, true },
 			"drain [4 3], rack-placement: too-few-racks"},
 		{"drain without disk space", []int32{1, 3}, 0,

@@ -27,7 +27,7 @@ func anyCluster(t *rapid.T) balance.Cluster {
 		}
 	}
 	for topic := range rapid.IntRange(1, 8).Draw(t, "topics") {
-		factor, size, rate, excluded := 1+random.IntN(min(occupied, 4)), mib<<random.IntN(12), mib<<random.IntN(8), rarely()
+		factor, size, rate, excluded := 1+random.IntN(min(occupied, 6)), mib<<random.IntN(12), mib<<random.IntN(8), rarely()
 		var leaderRacks []string
 		if rarely() {
 			leaderRacks = []string{fmt.Sprint(random.IntN(racks))}

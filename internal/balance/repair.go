@@ -9,31 +9,25 @@ import (
 // repair pursues ReplicationFactor, Drain and RackPlacement. It handles them together, partition by partition, so that a replica that has to move anyway
 // also improves the rack placement.
 func (s *state) repair() {
-	resize, vacate, spread := s.pursues(ReplicationFactor) && s.ReplicationFactor > 0, s.vacateCauses(), s.pursues(RackPlacement)
+	resize, leaving, spread := s.pursues(ReplicationFactor) && s.ReplicationFactor > 0, s.newEvacuation(), s.pursues(RackPlacement)
 	var urgent, misplaced []*partition
 	for i := range s.partitions {
 		switch p := &s.partitions[i]; {
 		case !p.hasSource || p.Frozen:
-		case resize && len(p.now) != s.ReplicationFactor || slices.ContainsFunc(p.now, func(b *broker) bool { return vacate[b.index] != nil }):
+		case resize && len(p.now) != s.ReplicationFactor || slices.ContainsFunc(p.now, func(b *broker) bool { return leaving.causeFor(p, b) != nil }):
 			urgent = append(urgent, p)
-		case spread && p.movable && s.lacksRack(p):
+		case spread && s.isMisplaced(p):
 			misplaced = append(misplaced, p)
 		}
 	}
 	resized := &cause{ReplicationFactor, fmt.Sprintf("the replication factor should be %d", s.ReplicationFactor)}
-	sharedRack := &cause{RackPlacement, "replicas share a rack although another rack is available"}
+	crowded := &cause{RackPlacement, "the replicas can be spread more evenly over the racks"}
 	for _, p := range append(largestFirst(urgent), largestFirst(misplaced)...) {
 		if resize {
 			s.resize(p, resized)
 		}
-		for _, state := range []BrokerState{Lost, Down, Live} {
-			for i, b := range p.now {
-				if why := vacate[b.index]; why != nil && b.State == state {
-					s.vacate(p, i, why)
-				}
-			}
-		}
-		for spread && p.movable && s.lacksRack(p) && s.addRack(p, sharedRack) {
+		s.vacate(p, leaving)
+		for spread && s.isMisplaced(p) && s.improveSpread(p, crowded) {
 		}
 	}
 }
@@ -44,32 +38,48 @@ func largestFirst(all []*partition) []*partition {
 	return all
 }
 
-// vacateCauses returns, by broker index, why all replicas must leave the broker, or nil.
-func (s *state) vacateCauses() []*cause {
-	causes := make([]*cause, len(s.brokers))
+// evacuation holds, by broker index, why replicas must leave a broker. An entry is nil if they need not.
+type evacuation struct {
+	all    []*cause // applies to every replica of the broker
+	failed []*cause // applies to the replicas in its failed log directories
+}
+
+func (s *state) newEvacuation() evacuation {
+	e := evacuation{all: make([]*cause, len(s.brokers)), failed: make([]*cause, len(s.brokers))}
 	for i, b := range s.brokers {
 		switch {
 		case b.State == Lost && s.pursues(ReplicationFactor):
-			causes[i] = &cause{ReplicationFactor, fmt.Sprintf("broker %d is lost", b.ID)}
+			e.all[i] = &cause{ReplicationFactor, fmt.Sprintf("broker %d is lost", b.ID)}
 		case b.Draining && s.pursues(Drain):
-			causes[i] = &cause{Drain, fmt.Sprintf("broker %d is being drained", b.ID)}
+			e.all[i] = &cause{Drain, fmt.Sprintf("broker %d is being drained", b.ID)}
+		case s.pursues(ReplicationFactor):
+			e.failed[i] = &cause{ReplicationFactor, fmt.Sprintf("a log directory of broker %d has failed", b.ID)}
 		}
 	}
-	return causes
+	return e
 }
 
-// vacate moves the i-th replica off a lost or draining broker.
-func (s *state) vacate(p *partition, i int, why *cause) {
-	if to := s.destination(p, i, lastMark); to != nil && s.mayVacateTo(p, i, to) {
-		s.move(p, p.now[i], to, why)
+// causeFor returns why the replica of p must leave b, or nil.
+func (e evacuation) causeFor(p *partition, b *broker) *cause {
+	if why := e.all[b.index]; why != nil || !p.isLost(b) {
+		return why
 	}
+	return e.failed[b.index]
 }
 
-// mayVacateTo reports whether racks allow the i-th replica to leave its lost or draining broker for another. A drain waits rather than reduce the
-// number of racks, unless the broker's whole rack is leaving.
-func (s *state) mayVacateTo(p *partition, i int, to *broker) bool {
-	from := p.now[i]
-	return s.Force || from.State == Lost || s.racks[from.rack].staying == 0 || p.keepsRacks(i, to)
+// vacate moves the replicas that must leave their brokers. Lost replicas go first and live ones last, in case there are too few destinations.
+func (s *state) vacate(p *partition, e evacuation) {
+	for _, state := range []BrokerState{Lost, Down, Live} {
+		for i, b := range p.now {
+			why := e.causeFor(p, b)
+			if why == nil || b.State != state && !p.isLost(b) {
+				continue
+			}
+			if to := s.destination(p, i, lastMark); to != nil && s.mayVacateTo(p, i, to) {
+				s.move(p, b, to, why)
+			}
+		}
+	}
 }
 
 // resize adds replicas, or removes the least valuable ones, to reach the replication factor.
@@ -87,12 +97,12 @@ func (s *state) resize(p *partition, why *cause) {
 	}
 }
 
-// leastValuable returns the index of the replica to remove. It prefers a replica on a leaving broker, then an out-of-sync replica, then one that shares
-// a rack, then one on the broker with the most replicas, and then the last one.
+// leastValuable returns the index of the replica to remove. It prefers a replica on a leaving broker, then an out-of-sync replica, then one in the most
+// crowded rack, then one on the broker with the most replicas, and then the last one.
 func (p *partition) leastValuable() (at int) {
 	var lowest []int64
 	for i, b := range p.now {
-		worth := []int64{oneIf(!b.leaving), oneIf(p.inSync(b)), oneIf(!p.coversRack(b.rack, i)), -b.load[replicas]}
+		worth := []int64{oneIf(!b.leaving), oneIf(p.inSync(b)), -int64(p.ownPeers(i)), -b.load[replicas]}
 		if i == 0 || slices.Compare(worth, lowest) <= 0 {
 			at, lowest = i, worth
 		}
@@ -105,54 +115,4 @@ func oneIf(condition bool) int64 {
 		return 1
 	}
 	return 0
-}
-
-// sharesRack reports whether two replicas of p are in one rack.
-func (p *partition) sharesRack() bool {
-	for i, b := range p.now {
-		if b.State != Lost && p.coversRack(b.rack, i) {
-			return true
-		}
-	}
-	return false
-}
-
-// lacksRack reports whether two replicas of p share a rack while a rack that can receive replicas has none.
-func (s *state) lacksRack(p *partition) bool {
-	if len(s.racks) < 2 || !p.sharesRack() {
-		return false
-	}
-	for r := range s.racks {
-		if s.racks[r].receiving > 0 && !p.coversRack(r, -1) {
-			return true
-		}
-	}
-	return false
-}
-
-// addRack moves one of the replicas that share a rack to an unused rack, and reports whether that was possible. It prefers a replica that is not in the
-// ISR, which includes one that is being copied anyway, and then the broker with the most replicas.
-func (s *state) addRack(p *partition, why *cause) bool {
-	at, highest := -1, 0.0
-	for i, b := range p.now {
-		if !b.receives || !p.coversRack(b.rack, i) {
-			continue
-		}
-		rank := b.excess(replicas)
-		if !slices.Contains(p.ISR, b.ID) {
-			rank += float64(len(s.partitions))
-		}
-		if at < 0 || rank >= highest {
-			at, highest = i, rank
-		}
-	}
-	if at < 0 {
-		return false
-	}
-	to := s.destination(p, at, highMark)
-	if to == nil || p.coversRack(to.rack, -1) {
-		return false
-	}
-	s.move(p, p.now[at], to, why)
-	return true
 }

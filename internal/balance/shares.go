@@ -63,8 +63,8 @@ func (s *state) computeShares(expecting bool) {
 // vacates reports whether the plan should take p's replica off b.
 func (p *partition) vacates(b *broker) bool { return b.leaving && p.hasSource && !p.Frozen }
 
-// replicaQuotas returns the quotas for the replica count, the stored bytes and the inbound traffic. A partition that spans as many racks as possible
-// has at most one replica per rack if there are enough racks, and at least one per rack otherwise.
+// replicaQuotas returns the quotas for the replica count, the stored bytes and the inbound traffic. An evenly spread partition fills all racks to the
+// same level, or to one replica less, except for the racks that have too few brokers.
 func (s *state) replicaQuotas(brokers []int, expecting bool) (count, bytes, inbound quota) {
 	var byFactor [][3]int64 // the three loads of one replica, summed over the partitions that have so many replicas to distribute
 	for i := range s.partitions {
@@ -81,26 +81,32 @@ func (s *state) replicaQuotas(brokers []int, expecting bool) (count, bytes, inbo
 		byFactor[n][1] += p.size
 		byFactor[n][2] += p.produce
 	}
-	racks, all := 0, 0
-	for _, n := range brokers {
-		racks, all = racks+min(n, 1), all+n
-	}
-	var quotas [3]quota
-	for m := range quotas {
-		q := newQuota(len(brokers))
-		for factor, sums := range byFactor {
-			factor, load := min(factor, all), float64(sums[m])
+	all := capacity(brokers, math.MaxInt)
+	quotas := [3]quota{newQuota(len(brokers)), newQuota(len(brokers)), newQuota(len(brokers))}
+	for factor, sums := range byFactor {
+		factor, level := min(factor, all), 1
+		for capacity(brokers, level) < factor {
+			level++
+		}
+		spare := capacity(brokers, level) - factor
+		for m := range quotas {
+			q, load := &quotas[m], float64(sums[m])
 			q.total += float64(load * float64(factor))
 			for r, n := range brokers {
-				if factor >= racks {
-					q.least[r] += float64(load * float64(max(1, factor-(all-n))))
-				}
-				q.most[r] += float64(load * float64(min(n, factor, max(1, factor-racks+1))))
+				q.least[r] += float64(load * float64(max(min(n, level-1), min(n, level)-spare)))
+				q.most[r] += float64(load * float64(min(n, level, factor)))
 			}
 		}
-		quotas[m] = q
 	}
 	return quotas[0], quotas[1], quotas[2]
+}
+
+// capacity returns the number of replicas of one partition that fit into the racks, with at most level in each.
+func capacity(brokers []int, level int) (sum int) {
+	for _, n := range brokers {
+		sum += min(n, level)
+	}
+	return sum
 }
 
 // leaderQuotas returns the quotas for the leader count and the outbound traffic. Only leader racks limit them.

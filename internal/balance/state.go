@@ -23,6 +23,7 @@ type broker struct {
 	index int
 	rack  int // index of the rack's name in state.racks
 
+	unlisted bool // missing from Cluster.Brokers, so its rack is unknown
 	leaving  bool // lost or draining
 	leads    bool // may gain and lose leadership
 	receives bool // may also gain and lose replicas
@@ -54,7 +55,7 @@ type partition struct {
 
 	// These two save reading the Partition, which is a cache miss in the innermost loops.
 	fullISR    bool
-	restricted bool // has leader racks or former brokers
+	restricted bool // has leader racks, former brokers or failed replicas
 
 	hasSource bool // has a live, in-sync leader, or Options.Force is set
 	movable   bool // goals other than ReplicationFactor and Drain may change it
@@ -104,20 +105,9 @@ func (p *partition) recentlyLeft(b *broker) bool {
 
 func (p *partition) ratesKnown() bool { return p.ProduceRate >= 0 && p.FetchRate >= 0 }
 
-// coversRack reports whether a replica other than the i-th is in the rack. A replica on a lost broker covers nothing.
-func (p *partition) coversRack(rack, i int) bool {
-	for j, b := range p.now {
-		if j != i && b.rack == rack && b.State != Lost {
-			return true
-		}
-	}
-	return false
-}
-
-// keepsRacks reports whether moving the i-th replica to b leaves the partition in at least as many racks.
-func (p *partition) keepsRacks(i int, b *broker) bool {
-	from := p.now[i]
-	return from.rack == b.rack || !p.coversRack(b.rack, i) || p.coversRack(from.rack, i)
+// isLost reports whether the replica on b is not expected to return.
+func (p *partition) isLost(b *broker) bool {
+	return b.State == Lost || p.restricted && slices.Contains(p.Failed, b.ID)
 }
 
 // account adds the partition to the loads of its brokers (sign 1) or subtracts it (sign -1).
@@ -147,11 +137,12 @@ type state struct {
 	fillsBroker  bool   // ReplicaCount has found a broker that lacks more than a quarter of its share
 }
 
-// rack counts the brokers of a rack.
+// rack holds the brokers of a rack.
 type rack struct {
-	name               string
-	staying, receiving int
-	covered            bool // scratch space for state.destination
+	name      string
+	brokers   []*broker
+	receiving int
+	peers     int // scratch space for state.destination
 }
 
 func newState(c Cluster, o Options) *state {
@@ -196,17 +187,17 @@ func (s *state) addPartitions(all []Partition, byID map[int32]*broker) {
 			continue
 		}
 		p := partition{Partition: in, produce: max(in.ProduceRate, 0), fetch: max(in.FetchRate, 0)}
-		p.fullISR, p.restricted = true, len(in.LeaderRacks)+len(in.Former) > 0
+		p.fullISR, p.restricted = true, len(in.LeaderRacks)+len(in.Former)+len(in.Failed) > 0
 		for _, id := range ids {
 			b := byID[id]
 			if b == nil {
 				b = s.addBroker(Broker{ID: id, State: Down})
-				byID[id] = b
+				b.unlisted, byID[id] = true, b
 			}
 			lists = append(lists, b)
 			if !slices.Contains(in.ISR, id) {
 				p.fullISR = false
-			} else if id == in.Leader && b.State == Live {
+			} else if id == in.Leader && b.State == Live && !p.isLost(b) {
 				p.hasSource = true
 			}
 		}
@@ -229,9 +220,7 @@ func (s *state) groupRacks() {
 		if b.rack < 0 {
 			b.rack, s.racks = len(s.racks), append(s.racks, rack{name: b.Rack})
 		}
-		if !b.leaving {
-			s.racks[b.rack].staying++
-		}
+		s.racks[b.rack].brokers = append(s.racks[b.rack].brokers, b)
 		if b.receives {
 			s.racks[b.rack].receiving++
 		}
@@ -356,7 +345,7 @@ func (s *state) lead(p *partition, b *broker, why *cause) {
 
 // canMove reports whether a goal that evens out load may move the i-th replica of p to b.
 func (p *partition) canMove(i int, b *broker) bool {
-	return p.movable && b.receives && p.now[i].receives && !p.on(b) && p.keepsRacks(i, b) && !p.recentlyLeft(b) && p.mayEnter(b) &&
+	return p.movable && b.receives && p.now[i].receives && !p.on(b) && p.keepsSpread(i, b) && !p.recentlyLeft(b) && p.mayEnter(b) &&
 		b.disk.accepts(p.size, &p.now[i].disk, balanceMark)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"kvorum/internal/balance/balancetest"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -53,6 +54,26 @@ func TestPlacementGuarantees(t *testing.T) {
 			leads[replicas[0]]++
 		}
 		checkLeads(t, brokers, leads)
+	})
+}
+
+// TestPlacementHasTheBestSpread compares new partitions with every other choice of brokers, fenced or not.
+func TestPlacementHasTheBestSpread(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		brokers := drawBrokers(t)
+		brokers = brokers[:min(len(brokers), 10)]
+		brokers[0].Fenced = false
+		factor := rapid.IntRange(1, len(brokers)).Draw(t, "factor")
+		placed, err := placeReplicas(rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), brokers, 20, factor)
+		if err != nil {
+			t.Fatal(err)
+		}
+		least := balancetest.LeastLargestShare(nil, brokers, factor, rackName)
+		for _, replicas := range placed {
+			if got := balancetest.LargestShare(replicas, func(id kafka.BrokerID) string { return rackName(brokers[id-1]) }); got != least {
+				t.Fatalf("%d of the replicas %v are in one rack, although %d are possible", got, replicas, least)
+			}
+		}
 	})
 }
 

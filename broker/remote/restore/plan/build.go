@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/core"
+	"kvorum/internal/balance"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
@@ -72,7 +73,7 @@ func Build(s *Survey, target Target) (*Plan, error) {
 			p.UnknownOffsets += int64(at.End - at.Start)
 		}
 	}
-	placer := placer{brokers: target.Brokers, load: map[kafka.BrokerID]int{}}
+	placer := placer{brokers: target.Brokers, source: s.Image, load: map[kafka.BrokerID]int{}}
 	for old := range s.Image.TopicsByName("") {
 		t := Topic{Name: old.Name, ID: old.ID, Origin: OriginOf(s.Image, s.Metadata, old.Name)}
 		for id, state := range old.Partitions() {
@@ -204,13 +205,22 @@ func (p *Plan) addCatalog(placer *placer) {
 // placer assigns replicas to the new brokers.
 type placer struct {
 	brokers []kafka.BrokerID
+	source  *image.Image
 	// load counts the replicas of each broker, and leads counts the first replicas that were replaced.
 	load  map[kafka.BrokerID]int
 	leads int
 }
 
+// rackOf returns the rack that a broker ID had in the source cluster. The new brokers have not registered yet, so their real racks are unknown.
+func (p *placer) rackOf(id kafka.BrokerID) string {
+	if b := p.source.Broker(id); b != nil && b.Rack != nil {
+		return *b.Rack
+	}
+	return ""
+}
+
 // place retains the replicas on brokers whose IDs exist in the new cluster, which preserves a rack-aware assignment. It replaces the others with the
-// least loaded brokers. The replication factor is reduced if there are too few brokers.
+// least loaded brokers of the racks with the fewest replicas. The replication factor is reduced if there are too few brokers.
 func (p *placer) place(old []kafka.BrokerID) []kafka.BrokerID {
 	var placed []kafka.BrokerID
 	free := map[kafka.BrokerID]bool{}
@@ -225,7 +235,9 @@ func (p *placer) place(old []kafka.BrokerID) []kafka.BrokerID {
 	}
 	rotate := len(placed) == 0
 	for len(placed) < max(1, len(old)) && len(free) > 0 {
-		b := slices.MinFunc(slices.Sorted(maps.Keys(free)), func(a, b kafka.BrokerID) int { return cmp.Compare(p.load[a], p.load[b]) })
+		b := slices.MinFunc(slices.Sorted(maps.Keys(free)), func(a, b kafka.BrokerID) int {
+			return cmp.Or(balance.RackPeers(placed, a, p.rackOf)-balance.RackPeers(placed, b, p.rackOf), p.load[a]-p.load[b])
+		})
 		placed = append(placed, b)
 		delete(free, b)
 	}

@@ -84,7 +84,7 @@ func TestHistory(t *testing.T) {
 }
 
 func TestPlacement(t *testing.T) {
-	p := placer{brokers: []kafka.BrokerID{3, 4, 5}, load: map[kafka.BrokerID]int{}}
+	p := placer{source: image.Empty(), brokers: []kafka.BrokerID{3, 4, 5}, load: map[kafka.BrokerID]int{}}
 	for _, c := range [][2][]kafka.BrokerID{{{5, 3}, {5, 3}}, {{1, 3}, {3, 4}}, {{1, 2}, {4, 5}}, {{1, 2, 6, 7}, {4, 5, 3}}} {
 		if got := p.place(c[0]); !slices.Equal(got, c[1]) {
 			t.Errorf("%v: got %v, want %v", c[0], got, c[1])

@@ -6,13 +6,14 @@
 //	LastInSyncReplicaStays      a move or its cancellation keeps a replica that was in sync
 //	MovesKeepMinISR             a move or its cancellation does not take the ISR below min.insync.replicas
 //	MovesKeepReplicationFactor  a move ends with as many replicas as it began with
+//	MovesKeepRackSpread         a move off brokers that are up increases the largest share of a rack only if no other placement exists
 //	MovesTargetActiveBrokers    a move adds no replica to a broker that is fenced, shutting down or being decommissioned
 //	NoMoveToFullDisk            a move adds no replica to a broker whose disk has always been above the threshold, unless no broker reports
 //	OperatorReassignmentsStay   the balancer neither replaces nor cancels an operator's reassignment
 //	OperatorThrottlesStay       the balancer neither changes nor removes an operator's throttle
 //	MovesWithinLimits           concurrent moves stay within the limits for the cluster and for each receiving broker; an urgent move may ignore stalled ones
 //	NoMoveWhilePaused           no move starts during a pause or maintenance, and only decommissions move replicas outside auto mode
-//	ExcludedTopicsStay          replicas of an excluded topic move only off brokers that are down or being decommissioned
+//	ExcludedTopicsStay          replicas of an excluded topic move only off failed directories, and brokers that are down or being decommissioned
 //	DecommissionedBrokerIsEmpty only a broker that is being decommissioned and has no replicas is unregistered
 //	NoLeakedThrottles           when the balancer is done, only the operator's throttles remain, and no entry for a move
 //	NoOscillation               a stable cluster moves each partition only a few times, and then no more

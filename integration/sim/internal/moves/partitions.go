@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 
+	"kvorum/internal/balance/balancetest"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -113,7 +114,36 @@ func (a *Audit) checkDecision(c change) {
 	}
 	a.checkPermitted(c, without(original, Target(c.is)))
 	a.checkDestinations(c, added)
+	a.checkRacks(c, original)
 	a.checkProgress(c)
+}
+
+// checkRacks compares a move with every placement that keeps the replicas on the brokers that stay. It skips a partition with an offline replica,
+// because the replacement of a lost replica does not wait for a better rack.
+func (a *Audit) checkRacks(c change, original []kafka.BrokerID) {
+	if slices.ContainsFunc(original, func(id kafka.BrokerID) bool { return a.isOffline(c.was, id) }) {
+		return
+	}
+	var fixed, candidates []kafka.BrokerID
+	for b := range a.image.Brokers() {
+		switch hosts := slices.Contains(original, b.ID); {
+		case hosts && (!a.decommissioning[b.ID] || slices.Contains(Target(c.is), b.ID)):
+			fixed = append(fixed, b.ID)
+		case !hosts && !b.Fenced && !a.decommissioning[b.ID]:
+			candidates = append(candidates, b.ID)
+		}
+	}
+	rackOf := func(id kafka.BrokerID) string { return a.plan.Racks[id] }
+	least := balancetest.LeastLargestShare(fixed, candidates, len(original)-len(fixed), rackOf)
+	if got := balancetest.LargestShare(Target(c.is), rackOf); got > max(least, balancetest.LargestShare(original, rackOf)) {
+		a.Failf("MovesKeepRackSpread", "the balancer changed %v, which puts %d replicas into one of the racks %q", c, got, a.plan.Racks)
+	}
+}
+
+// isOffline reports whether a replica's broker is down or lacks the replica's log directory.
+func (a *Audit) isOffline(part *image.Partition, id kafka.BrokerID) bool {
+	b := a.image.Broker(id)
+	return b == nil || b.Fenced || !b.HasDirectory(part.Directory(id))
 }
 
 // checkRemoval checks the replicas that remain after a move or its cancellation has removed some.
@@ -145,7 +175,7 @@ func (a *Audit) InAutoMode() bool {
 // checkPermitted checks that the operator allows a move off the given brokers to start.
 func (a *Audit) checkPermitted(c change, sources []kafka.BrokerID) {
 	drains := slices.ContainsFunc(sources, func(id kafka.BrokerID) bool { return a.decommissioning[id] })
-	heals := slices.ContainsFunc(sources, func(id kafka.BrokerID) bool { return a.image.Broker(id) == nil || a.image.Broker(id).Fenced })
+	heals := slices.ContainsFunc(sources, func(id kafka.BrokerID) bool { return a.isOffline(c.was, id) })
 	if heals {
 		a.Event("move off a lost broker")
 	}
