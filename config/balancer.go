@@ -16,7 +16,7 @@ var balancerKeys = table(ScopeNode|ScopeCluster, []Key{
 			"restart, are multiples of this interval."},
 	{Name: "kvorum.balancer.broker.down.ms", Type: Long, Default: is("900000"), Valid: atLeast(0), Effect: OnController,
 		Doc: "How long a broker must be down before the balancer restores the replication factor of its partitions on other brokers. Until then, the " +
-			"balancer assumes a restart and starts no moves."},
+			"balancer assumes a restart and starts no moves. The replicas of a failed log directory are replaced after the same time."},
 	{Name: "kvorum.balancer.disk.threshold.percent", Type: Int, Default: is("80"), Valid: between(1, 99), Effect: OnController,
 		Doc: "Disk usage above which the balancer moves replicas off a broker. Only a move off a lost or decommissioned broker " +
 			"may take another broker above it, at most halfway to 100%."},

@@ -111,6 +111,7 @@ const (
 	HoldLoads           HoldKind = "loads"            // a broker has just stopped reporting its load
 	HoldBackOff         HoldKind = "back-off"         // replicas have fallen out of sync since the moves began
 	HoldInvalidState    HoldKind = "invalid-state"    // the balancer's entries in the metadata cannot be decoded
+	HoldFailedDirectory HoldKind = "failed-directory" // a log directory has failed recently; this delays only the replacement of its replicas
 )
 
 // Hold is one reason why moves do not start.

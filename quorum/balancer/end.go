@@ -106,14 +106,17 @@ func (b *Balancer) reasonToCancel(m move, part *image.Partition) ending {
 			return ending{cause: fmt.Sprintf("broker %d is lost", id)}
 		case isNew && b.in.Faults.Disks[id].OutOfSpace():
 			return ending{cause: fmt.Sprintf("broker %d is out of disk space", id), pinned: true}
-		case b.isOffline(part, id):
+		case b.isOffline(part, id) && (isNew || !b.lostWithDir(part, id)):
 			return ending{cause: fmt.Sprintf("the replica's log directory on broker %d is offline", id), pinned: true}
 		default:
 			awaited = append(awaited, id)
 		}
 	}
 	// A reassignment completes only when all of its target is in sync, including the replicas that stay.
-	if len(awaited) > 0 && !slices.ContainsFunc(awaited, func(id kafka.BrokerID) bool { return !b.isGone(id) }) {
+	if len(awaited) > 0 && !slices.ContainsFunc(awaited, func(id kafka.BrokerID) bool { return !b.isGone(part, id) }) {
+		if b.lostWithDir(part, awaited[0]) {
+			return ending{cause: fmt.Sprintf("a log directory of broker %d has failed", awaited[0])}
+		}
 		return ending{cause: fmt.Sprintf("broker %d is lost", awaited[0])}
 	}
 	// If an election has put the target in sync, the reassignment completes when an old replica rejoins the ISR.
@@ -131,16 +134,22 @@ func (b *Balancer) isOffline(part *image.Partition, id kafka.BrokerID) bool {
 }
 
 // replicasAfterCanceling returns the original replicas of a move, except that new replicas that are in sync replace those that will not return.
+// If there is a choice, it takes the new replica in the emptiest rack.
 func (b *Balancer) replicasAfterCanceling(m *balancerstate.Move, part *image.Partition) []kafka.BrokerID {
 	replicas := slices.Clone(m.From)
+	rack := func(id kafka.BrokerID) string { return rackOf(b.in.Image.Broker(id)) }
 	spare := slices.DeleteFunc(m.Added(), func(id kafka.BrokerID) bool { return !slices.Contains(part.ISR, id) })
 	for _, id := range slices.Concat(m.Removed(), m.From) {
 		i := slices.Index(replicas, id)
 		if i < 0 || len(spare) == 0 || slices.Contains(part.ISR, id) {
 			continue
 		}
-		if b.isGone(id) || b.isOffline(part, id) {
-			replicas[i], spare = spare[0], spare[1:]
+		if b.isGone(part, id) || b.isOffline(part, id) {
+			others := slices.DeleteFunc(slices.Clone(replicas), func(other kafka.BrokerID) bool { return other == id || b.isGone(part, other) })
+			replicas[i] = slices.MinFunc(spare, func(x, y kafka.BrokerID) int {
+				return balance.RackPeers(others, x, rack) - balance.RackPeers(others, y, rack)
+			})
+			spare = slices.DeleteFunc(spare, func(other kafka.BrokerID) bool { return other == replicas[i] })
 		}
 	}
 	return replicas

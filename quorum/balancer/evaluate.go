@@ -22,6 +22,7 @@ type planning struct {
 	generation uint64
 	settings   settings
 	states     map[kafka.BrokerID]api.BrokerState
+	deadlines  map[kafka.BrokerID]dirDeadline
 	// impaired lists the brokers that must not receive replicas because of a fault.
 	impaired []kafka.BrokerID
 	// deleting lists the brokers that may not have deleted the files of a replica that the balancer has removed.
@@ -43,6 +44,8 @@ type evaluation struct {
 	brokers     []api.Broker
 	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
 	replicas map[kafka.BrokerID]int
+	// failed counts each broker's replicas in failed log directories. It has no entry for a broker without any.
+	failed map[kafka.BrokerID]int
 	// reassigning lists the partitions that an operator is reassigning.
 	reassigning []statetable.Partition
 	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a canceled move.
@@ -68,7 +71,7 @@ type plannedMove struct {
 // moves off lost and decommissioned brokers are planned alone too, so that they can run while the others are held.
 func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	p := t.planning
-	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}}
+	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}, failed: map[kafka.BrokerID]int{}}
 	cluster := balance.Cluster{Partitions: t.modelPartitions(loads, e)}
 	e.brokers = t.describeBrokers(cluster.Partitions, loads)
 	e.putLast = putLast(cluster.Partitions)
@@ -77,8 +80,15 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	for _, b := range e.brokers {
 		id := kafka.BrokerID(b.ID)
 		e.replicas[id] = b.Replicas
-		e.onlyVacates = e.onlyVacates || p.pinsUnknown && b.Replicas > 0 && (b.State == api.BrokerLost || t.stored.isDraining(id))
+		vacates := b.Replicas > 0 && (b.State == api.BrokerLost || t.stored.isDraining(id)) || e.failed[id] > 0 && p.deadlines[id].passed
+		e.onlyVacates = e.onlyVacates || p.pinsUnknown && vacates
 		cluster.Brokers = append(cluster.Brokers, t.modelBroker(b, loads, drainOnly))
+	}
+	if drainOnly { // A decommission must not replace other replicas along with those that it moves.
+		for i := range cluster.Partitions {
+			p := &cluster.Partitions[i]
+			p.Failed = slices.DeleteFunc(p.Failed, func(id int32) bool { return !t.stored.isDraining(kafka.BrokerID(id)) })
+		}
 	}
 	t.discountDepartures(cluster, loads)
 	t.warnOfMissingLoads(loads, e)
@@ -107,7 +117,8 @@ func (t *Task) modelBroker(b api.Broker, loads load.Snapshot, drainOnly bool) ba
 	switch {
 	case b.State == api.BrokerUp:
 		m.State = balance.Live
-		m.Cordoned = slices.Contains(t.planning.impaired, id) || isSilent(loads, id) || !controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
+		m.Cordoned = slices.Contains(t.planning.impaired, id) || isSilent(loads, id) || hasOfflineDir(loads[id]) ||
+			!controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
 	case b.State == api.BrokerLost && !drainOnly && !m.Draining:
 		m.State = balance.Lost
 	}
@@ -184,7 +195,7 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 			key := statetable.Partition{Topic: topic.ID, Partition: id}
 			m := modelPartition(key, part, loads)
 			p, isPinned := pinned[key]
-			m.Topic, m.LeaderRacks, m.Former = topic.Name, rules.LeaderRacks, former[key]
+			m.Topic, m.LeaderRacks, m.Former, m.Failed = topic.Name, rules.LeaderRacks, former[key], t.failedReplicas(part, e)
 			m.Excluded, m.Frozen = rules.Exclude || isPinned, m.Frozen || p.frozen || ours[key]
 			foreign := part.Reassigning() && !ours[key]
 			if foreign {

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"maps"
+	"slices"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -29,6 +30,9 @@ type uptime struct {
 	returnedMs, laggingMs int64
 	// leftMs is when the balancer last removed a replica from the broker, or 0.
 	leftMs int64
+	// dirs holds the registered log directories, and dirsChangedMs is when this process first saw them.
+	dirs          []kafka.DirectoryID
+	dirsChangedMs int64
 	// outagesMs holds the starts of the latest outages, latest first.
 	outagesMs [flapOutages]int64
 }
@@ -47,8 +51,11 @@ func (h *brokerHistory) observe(nowMs, changedMs int64, im *image.Image) bool {
 	for b := range im.Brokers() {
 		u := h.brokers[b.ID]
 		if u == nil {
-			h.brokers[b.ID] = &uptime{epoch: b.Epoch, active: b.Active(), established: b.Active(), downMs: nowMs}
+			h.brokers[b.ID] = &uptime{epoch: b.Epoch, active: b.Active(), established: b.Active(), downMs: nowMs, dirs: b.Directories, dirsChangedMs: nowMs}
 			continue
+		}
+		if !slices.Equal(u.dirs, b.Directories) {
+			u.dirs, u.dirsChangedMs = b.Directories, nowMs
 		}
 		if u.active && (!b.Active() || b.Epoch != u.epoch) {
 			copy(u.outagesMs[1:], u.outagesMs[:])

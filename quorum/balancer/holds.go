@@ -14,11 +14,12 @@ import (
 	"kvorum/quorum/controller"
 )
 
-// assessment is the balancer's judgment of the brokers, and its reasons not to start moves. The map and the slice are replaced, never modified.
+// assessment is the balancer's judgment of the brokers, and its reasons not to start moves. The maps and the slice are replaced, never modified.
 type assessment struct {
-	// states has an entry for each registered broker.
-	states map[kafka.BrokerID]api.BrokerState
-	holds  []api.Hold
+	// states and deadlines have an entry for each registered broker.
+	states    map[kafka.BrokerID]api.BrokerState
+	deadlines map[kafka.BrokerID]dirDeadline
+	holds     []api.Hold
 
 	// current is false if an input has changed. expiresMs is when the passing of time changes the result, or 0.
 	current   bool
@@ -64,12 +65,13 @@ func (b *Balancer) assess() {
 		a.recoveringSinceMs = now
 	}
 	b.assessBrokers()
+	b.assessDirectories()
 	b.holdForOperator()
 	b.holdForCluster()
 	b.holdForRestarts()
 	b.holdForOutage()
 	b.holdForMeasurements()
-	if before.states != nil && !maps.Equal(before.states, a.states) {
+	if before.states != nil && !maps.Equal(before.states, a.states) || b.directoriesOutdatePlan(before.deadlines) {
 		b.invalidatePlan(b.settings.sampleMs())
 	}
 	if len(a.holds) == 0 && len(before.holds) > 0 {

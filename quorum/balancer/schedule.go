@@ -68,7 +68,7 @@ func (b *Balancer) nextTask() *Task {
 		s.evaluateAtMs = 0
 		t.Query.All = true
 		t.planning = &planning{
-			generation: b.generation, settings: b.settings, states: b.assessment.states, impaired: b.impairedBrokers(),
+			generation: b.generation, settings: b.settings, states: b.assessment.states, deadlines: b.assessment.deadlines, impaired: b.impairedBrokers(),
 			deleting: b.history.leftSince(b.in.NowMs - deletionMs), pinsUnknown: b.in.NowMs < b.pinsUnknownUntilMs(),
 			pins: b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}

@@ -162,14 +162,15 @@ func (b *Balancer) obstacleTo(m *plannedMove) string {
 		broker := b.in.Image.Broker(id)
 		switch {
 		case adds(&m.Move, id):
-			if !broker.Active() || !controller.AcceptsReplicas(b.in.Image, broker) || slices.Contains(impaired, id) || isSilent(b.loads, id) {
+			if !broker.Active() || !controller.AcceptsReplicas(b.in.Image, broker) || slices.Contains(impaired, id) || isSilent(b.loads, id) ||
+				hasOfflineDir(b.loads[id]) {
 				return fmt.Sprintf("broker %d cannot receive replicas", id)
 			}
 			if !b.hasRoom(id, m) {
 				return fmt.Sprintf("broker %d has too little disk space", id)
 			}
 		case slices.Contains(part.ISR, id), planted.Is(planted.DropLastInSyncReplica) && copies(&m.Move):
-		case copies(&m.Move) && b.isGone(id), !copies(&m.Move) && i > 0:
+		case copies(&m.Move) && b.isGone(part, id), !copies(&m.Move) && i > 0:
 			// Such a replica does not keep the move from ending.
 		default:
 			return fmt.Sprintf("its replica on broker %d is not in sync", id)
@@ -178,9 +179,9 @@ func (b *Balancer) obstacleTo(m *plannedMove) string {
 	return ""
 }
 
-// isGone reports whether a broker is down and not expected to return.
-func (b *Balancer) isGone(id kafka.BrokerID) bool {
-	return b.isLost(id) || b.stored.isDraining(id) && !b.in.Image.Broker(id).Active()
+// isGone reports whether the replica on a broker is offline and not expected to return.
+func (b *Balancer) isGone(part *image.Partition, id kafka.BrokerID) bool {
+	return b.isLost(id) || b.lostWithDir(part, id) || b.stored.isDraining(id) && !b.in.Image.Broker(id).Active()
 }
 
 // impairedBrokers returns the brokers that have a confirmed fault.
@@ -192,7 +193,8 @@ func (b *Balancer) impairedBrokers() []kafka.BrokerID {
 // the replica must fit into each one.
 func (b *Balancer) hasRoom(id kafka.BrokerID, planned *plannedMove) bool {
 	bytes, limit := planned.replicaBytes, b.settings.threshold()
-	if b.stored.drains(&planned.Move) || slices.ContainsFunc(planned.Removed(), b.isLost) {
+	gone := func(removed kafka.BrokerID) bool { return b.isGone(b.partition(planned.key), removed) }
+	if b.stored.drains(&planned.Move) || slices.ContainsFunc(planned.Removed(), gone) {
 		limit = b.settings.fillLimit()
 	}
 	for _, m := range b.stored.moves.Entries {

@@ -27,7 +27,8 @@ func (v *View) Status(nowMs int64, planMoves int) api.Status {
 		s.Warnings = append(s.Warnings, "the cluster has changed since the last evaluation; a new plan follows in a few seconds")
 	}
 	if e := v.evaluation; e != nil {
-		s.Warnings, s.Brokers = append(s.Warnings, e.warnings...), e.brokers
+		holds, warnings := v.describeFailedDirs()
+		s.Holds, s.Warnings, s.Brokers = slices.Concat(s.Holds, holds), slices.Concat(s.Warnings, e.warnings, warnings), e.brokers
 		findings := v.findings()
 		for _, f := range findings[:min(len(findings), api.MaxFindings)] {
 			s.Findings = append(s.Findings, api.Finding{Goal: string(f.Goal), Message: f.Message})
@@ -65,6 +66,8 @@ func (v *View) state() api.State {
 	case v.evaluation == nil:
 		return api.StateStarting
 	case len(v.holds) > 0:
+		return api.StateWaiting
+	case v.plan.len() == 0 && len(v.evaluation.failed) > 0:
 		return api.StateWaiting
 	case v.plan.len() == 0 && len(v.stored.draining) == 0:
 		return api.StateBalanced

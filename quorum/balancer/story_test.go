@@ -23,6 +23,7 @@ import (
 //
 //	start BROKER[:RACK]...        register and unfence brokers; "format BROKER" first gives a broker a new log directory
 //	stop BROKER...                fence brokers; "shut-down" begins a controlled shutdown, and "unregister" removes them
+//	fail-dir BROKER TOPIC         the broker's second log directory fails, with its replicas of the topic; "second-dir BROKER..." must precede "start"
 //	create TOPIC REPLICAS...      create a topic; "place TOPIC PARTITIONS FACTOR" lets the controller place it, and "delete TOPIC" deletes it
 //	reassign TOPIC N [REPLICAS]   an operator reassigns a partition, or cancels its reassignment
 //	set NAME VALUE                set kvorum.balancer.NAME for the cluster
@@ -65,7 +66,7 @@ func (w *world) printf(format string, args ...any) {
 
 func (w *world) command(name string, args []string) error {
 	switch name {
-	case "start", "stop", "shut-down", "unregister", "format", "sync", "lag", "contact", "no-contact":
+	case "start", "stop", "shut-down", "unregister", "format", "second-dir", "sync", "lag", "contact", "no-contact":
 		for _, arg := range args {
 			if err := w.brokerCommand(name, arg); err != nil {
 				return err
@@ -75,6 +76,8 @@ func (w *world) command(name string, args []string) error {
 		return w.operatorCommand(name, args)
 	case "pass", "copy":
 		w.pass(w.number(args[0]), name == "copy")
+	case "fail-dir":
+		w.failSecondDir(kafka.BrokerID(w.number(args[0])), args[1])
 	case "failover":
 		w.failOver()
 	case "restart-standby":
@@ -121,6 +124,8 @@ func (w *world) brokerCommand(name, arg string) error {
 		w.apply(kmsg.UnregisterBroker, d)
 	case "contact", "no-contact":
 		w.noContact[id] = name == "no-contact"
+	case "second-dir":
+		w.secondDir[id] = true
 	case "format":
 		w.disks[id]++
 	case "sync":

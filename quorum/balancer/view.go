@@ -17,6 +17,7 @@ type View struct {
 	settings    settings
 	stored      stored
 	holds       []api.Hold
+	deadlines   map[kafka.BrokerID]dirDeadline
 	maintenance []api.Maintenance
 	// evaluation is nil if there is none, or if the balancer no longer evaluates.
 	evaluation *evaluation
@@ -40,7 +41,7 @@ func (b *Balancer) View() *View {
 	}
 	v := &View{
 		controller: b.in.Settings.NodeID, image: b.in.Image, settings: b.settings, stored: b.stored, maintenance: b.maintenance(),
-		progress: maps.Clone(b.progress), recent: b.recent, counters: b.counters, evaluatedMs: b.schedule.evaluatedMs,
+		progress: maps.Clone(b.progress), recent: b.recent, counters: b.counters, evaluatedMs: b.schedule.evaluatedMs, deadlines: b.assessment.deadlines,
 		throttle: api.Throttle{ConfiguredBytesPerSecond: b.settings.ThrottleBytesPerSecond, BytesPerSecond: b.rate()},
 	}
 	for _, h := range b.assessment.holds {

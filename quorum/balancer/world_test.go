@@ -50,6 +50,7 @@ type world struct {
 
 	racks      map[kafka.BrokerID]string
 	disks      map[kafka.BrokerID]byte  // how often each broker has been formatted
+	secondDir  map[kafka.BrokerID]bool  // the brokers that register with a second log directory
 	otherBytes map[kafka.BrokerID]int64 // disk space used by other files
 	p99Micros  map[kafka.BrokerID]int64
 	silent     map[kafka.BrokerID]bool
@@ -63,6 +64,7 @@ func newWorld(t *testing.T) *world {
 	w := &world{
 		t: t, racks: map[kafka.BrokerID]string{}, disks: map[kafka.BrokerID]byte{}, otherBytes: map[kafka.BrokerID]int64{},
 		p99Micros: map[kafka.BrokerID]int64{}, silent: map[kafka.BrokerID]bool{}, noContact: map[kafka.BrokerID]bool{}, partitionBytes: 100 * mib,
+		secondDir: map[kafka.BrokerID]bool{},
 		in: controller.Input{
 			Image: image.Empty(), NowMs: worldStartMs, Rand: rand.New(rand.NewPCG(1, 2)), Sessions: controller.NewSessions(), KRaftVersion: 1,
 			Caller: controller.Caller{Principal: "User:admin"},
@@ -234,6 +236,9 @@ func (w *world) loads(im *image.Image) load.Snapshot {
 			}
 		}
 		report.Dirs = []load.Dir{{Path: "/data", TotalBytes: diskBytes, UsableBytes: max(diskBytes-used, 0)}}
+		if w.secondDir[b.ID] {
+			report.Dirs = append(report.Dirs, load.Dir{Path: "/second", Offline: !b.HasDirectory(secondDirOf(b.ID))})
+		}
 		if len(w.p99Micros) > 0 { // Clients produce only in the stories that set a latency.
 			report.Latency = load.Latency{Requests: 1000, P99Micros: max(w.p99Micros[b.ID], 5000)}
 		}
@@ -248,6 +253,9 @@ func (w *world) start(id kafka.BrokerID) error {
 	req.Version, req.BrokerID, req.ClusterID = 4, int32(id), "cluster"
 	req.IncarnationID, req.LogDirs = [16]byte{1, byte(id), byte(w.in.NextOffset), byte(w.in.NextOffset >> 8)}, [][16]byte{{2, byte(id), w.disks[id]}}
 	req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: "PLAINTEXT", Host: "localhost", Port: 9092}}
+	if w.secondDir[id] {
+		req.LogDirs = append(req.LogDirs, secondDirOf(id))
+	}
 	if rack, ok := w.racks[id]; ok {
 		req.Rack = &rack
 	}
@@ -268,10 +276,27 @@ func (w *world) start(id kafka.BrokerID) error {
 	return nil
 }
 
-func (w *world) heartbeat(id kafka.BrokerID, fence, shutDown bool) {
+func secondDirOf(id kafka.BrokerID) kafka.DirectoryID { return kafka.DirectoryID{3, byte(id)} }
+
+// failSecondDir assigns a broker's replicas of a topic to its second log directory, and reports that directory as offline.
+func (w *world) failSecondDir(id kafka.BrokerID, name string) {
+	topic := w.in.Image.TopicByName(name)
+	assigned := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: topic.ID}
+	for index := range topic.Partitions() {
+		assigned.Partitions = append(assigned.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: int32(index)})
+	}
+	d, _ := controller.AssignReplicasToDirs(w.in, &kmsg.AssignReplicasToDirsRequest{
+		BrokerID: int32(id), BrokerEpoch: int64(w.in.Image.Broker(id).Epoch),
+		Directories: []kmsg.AssignReplicasToDirsRequestDirectory{{ID: secondDirOf(id), Topics: []kmsg.AssignReplicasToDirsRequestDirectoryTopic{assigned}}},
+	})
+	w.apply(kmsg.AssignReplicasToDirs, d)
+	w.heartbeat(id, false, false, secondDirOf(id))
+}
+
+func (w *world) heartbeat(id kafka.BrokerID, fence, shutDown bool, offlineDirs ...[16]byte) {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version, req.BrokerID, req.BrokerEpoch = 1, int32(id), int64(w.in.Image.Broker(id).Epoch)
-	req.CurrentMetadataOffset, req.WantFence, req.WantShutdown = int64(w.in.NextOffset), fence, shutDown
+	req.CurrentMetadataOffset, req.WantFence, req.WantShutdown, req.OfflineLogDirs = int64(w.in.NextOffset), fence, shutDown, offlineDirs
 	d, _ := controller.Heartbeat(w.in, req)
 	w.apply(kmsg.BrokerHeartbeat, d)
 }
@@ -280,7 +305,7 @@ func (w *world) heartbeat(id kafka.BrokerID, fence, shutDown bool) {
 func (w *world) catchUp(selected func(kafka.BrokerID) bool) {
 	w.changeISRs(func(part *image.Partition) []kafka.BrokerID {
 		return slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool {
-			return !slices.Contains(part.ISR, id) && (!selected(id) || !w.in.Image.Broker(id).Active())
+			return !slices.Contains(part.ISR, id) && (!selected(id) || !w.in.Image.Broker(id).Active() || inFailedDir(w.in.Image, part, id))
 		})
 	})
 }
