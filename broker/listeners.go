@@ -81,7 +81,11 @@ func (b *Broker) secure(l *config.Listener) (listener.TLS, error) {
 	if l.TLS == nil {
 		return nil, nil
 	}
-	server, err := secure.Open(l, b.logger)
+	open := secure.Open
+	if l.Name == b.cfg.Node.Broker.InterBroker {
+		open = secure.OpenForNodes
+	}
+	server, err := open(l, b.logger)
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"time"
@@ -12,6 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/security/expiry"
+	"kvorum/security/stores"
 )
 
 // expiryMetric returns a metric for the expiry of the current Raft certificates.
@@ -24,36 +23,20 @@ func (f *raftFiles) expiryMetric() prometheus.Collector {
 
 // check returns the health check of the Raft certificates, which also reloads them.
 //
-// It includes a renewed certificate that the Raft CA file does not trust. Open connections keep working, so the mistake would otherwise show only at the
-// next restart. A CA file that already lacked the controller's own CA at startup may list only the peers' CAs, so it is not reported.
+// Files in which the CA does not match the certificate are more than a warning. A controller that restarts loads them without an error, because its CA file
+// may list only the peers' CAs, and then cannot rejoin the quorum.
 func (f *raftFiles) check(id kafka.NodeID) check {
-	untrusted := func(c *tls.Config) bool { return errors.As(verifyOwn(c), new(x509.UnknownAuthorityError)) }
-	first := f.current()
-	trustedAtStartup := !untrusted(first)
 	return func() []problem.Problem {
 		failure := f.refresh()
-		all := append(f.Get().certificates.Problems(id, expiry.Raft, time.Now()), expiry.ReloadProblems(id, failure)...)
-		if current := f.current(); !trustedAtStartup || current == first || !untrusted(current) {
-			return all
+		all := f.Get().certificates.Problems(id, expiry.Raft, time.Now())
+		if !errors.As(failure, new(*stores.OwnCertificateError)) {
+			return append(all, expiry.ReloadProblems(id, failure)...)
 		}
 		return append(all, problem.Problem{
 			Kind:    problem.RaftCertificateUntrusted,
 			Summary: fmt.Sprintf("the Raft certificate of controller %d is not signed by a CA in kvorum.raft.tls.ca.file", id),
-			Impact:  "new connections between controllers fail, so a restarted controller cannot rejoin the quorum",
-			Remedy:  "append the certificate's CA to that file on every controller before you restart any of them",
+			Impact:  "the controller has rejected the changed files and uses the previous ones, but cannot rejoin the quorum if it restarts",
+			Remedy:  "append the certificate's CA to that file on every controller before you restart any of them, and check that both are valid now",
 		})
 	}
-}
-
-// verifyOwn verifies the presented certificate against the trusted CAs.
-func verifyOwn(c *tls.Config) error {
-	presented := c.Certificates[0]
-	o := x509.VerifyOptions{Roots: c.RootCAs, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
-	for _, raw := range presented.Certificate[1:] {
-		if intermediate, err := x509.ParseCertificate(raw); err == nil {
-			o.Intermediates.AddCert(intermediate)
-		}
-	}
-	_, err := presented.Leaf.Verify(o)
-	return err
 }

@@ -25,7 +25,7 @@ func (c *controllerRole) openCertificates() error {
 		if l.TLS == nil {
 			continue
 		}
-		server, err := secure.Open(l, c.options.Logger)
+		server, err := secure.OpenForNodes(l, c.options.Logger)
 		if err != nil {
 			return err
 		}

@@ -26,7 +26,13 @@ type raftTLS struct {
 }
 
 func openRaftFiles(certificate, key, ca string, logger *slog.Logger) (*raftFiles, error) {
-	files, err := reload.Open(func(*raftTLS) (*raftTLS, error) { return loadRaftTLS(certificate, key, ca) }, certificate, key, ca)
+	files, err := reload.Open(func(previous *raftTLS) (*raftTLS, error) {
+		next, err := loadRaftTLS(certificate, key, ca)
+		if err == nil && previous != nil {
+			err = stores.CheckOwnCertificate(previous.config, next.config)
+		}
+		return next, err
+	}, certificate, key, ca)
 	return &raftFiles{files, logger}, err
 }
 

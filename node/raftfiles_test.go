@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"kvorum/internal/problem"
 	"kvorum/internal/testcert"
 )
 
@@ -41,4 +43,17 @@ func TestRenewedRaftCertificate(t *testing.T) {
 	shows("first")
 	write(own, testcert.PEM(t, authority.Issue(t, pkix.Name{CommonName: "the second one"}, time.Hour)))
 	shows("the second one")
+
+	next := testcert.New(t, "the next CA of the controllers")
+	untrusted := func() bool {
+		return slices.ContainsFunc(check(), func(p problem.Problem) bool { return p.Kind == problem.RaftCertificateUntrusted && !p.Warning })
+	}
+	write(ca, next.PEM())
+	if !untrusted() || !untrusted() || !f.current().RootCAs.Equal(authority.Pool()) {
+		t.Error("a CA file that rejects the controller's certificate must be reported and not used")
+	}
+	write(own, testcert.PEM(t, next.Issue(t, pkix.Name{CommonName: "third"}, time.Hour)))
+	if shows("third"); untrusted() || !f.current().RootCAs.Equal(next.Pool()) {
+		t.Error("the old CA is still trusted, although the certificate has been replaced")
+	}
 }

@@ -34,7 +34,7 @@ const (
 	ControllerStorageLost Kind = "controller-storage-lost"
 	// ControllerRestored is a controller that runs on a copy of its metadata log, and waits for other voters before it votes.
 	ControllerRestored Kind = "controller-restored"
-	// RaftCertificateUntrusted is a controller whose renewed Raft certificate is not signed by a CA that it trusts.
+	// RaftCertificateUntrusted is a controller that has rejected changed Raft files, because the CA file does not accept the certificate.
 	RaftCertificateUntrusted Kind = "raft-certificate-untrusted"
 	// DiskStalled is a log directory or metadata log directory whose disk does not complete writes.
 	DiskStalled Kind = "disk-stalled"

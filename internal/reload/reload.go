@@ -47,7 +47,7 @@ func (v *Value[T]) Reload() (changed bool, err error) {
 	defer v.mu.Unlock()
 	stamps := v.stat()
 	changed = !slices.Equal(stamps, v.stamps)
-	if _, unreadable := errors.AsType[*fs.PathError](v.failure); !changed && !unreadable { // A file can become readable without changing.
+	if !changed && !mayPass(v.failure) {
 		return false, v.failure
 	}
 	next, err := v.load(v.Get())
@@ -56,6 +56,12 @@ func (v *Value[T]) Reload() (changed bool, err error) {
 	}
 	v.current.Store(next)
 	return true, nil
+}
+
+// mayPass reports whether a failure can end without a change of the files. A file can become readable, and a certificate can become valid.
+func mayPass(failure error) bool {
+	var temporary interface{ Temporary() bool }
+	return errors.As(failure, new(*fs.PathError)) || errors.As(failure, &temporary) && temporary.Temporary()
 }
 
 func (v *Value[T]) stat() []stamp {

@@ -25,6 +25,12 @@ func (s *Server) Renew(next *config.TLS) error {
 		if err := m.checkExpiry(); err != nil && !next.Trusted.Disabled {
 			return err
 		}
+		// Check has validated changed settings, but not changed files.
+		if next.Keys == s.settings.Keys && next.Trusted == s.settings.Trusted {
+			if err := s.checkOwnCertificate(m); err != nil {
+				return err
+			}
+		}
 		s.activate(m)
 	}
 	s.settings = next

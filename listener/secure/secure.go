@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -34,6 +35,8 @@ type Server struct {
 	rules   principal.Rules
 	log     *slog.Logger
 	current atomic.Pointer[material]
+	// forNodes is true if other nodes connect to the listener.
+	forNodes bool
 	// reloadFailure is the reason that the current files are not in use, or nil.
 	reloadFailure atomic.Pointer[error]
 
@@ -72,6 +75,15 @@ func Open(l *config.Listener, log *slog.Logger) (*Server, error) {
 			"ssl.truststore.location")
 	}
 	return s, nil
+}
+
+// OpenForNodes is like Open, for a listener to which other nodes connect. The Server rejects a reload after which nodes would not accept each other.
+func OpenForNodes(l *config.Listener, log *slog.Logger) (*Server, error) {
+	s, err := Open(l, log)
+	if err == nil {
+		s.forNodes = true
+	}
+	return s, err
 }
 
 // Config implements listener.TLS.
@@ -144,20 +156,38 @@ func (s *Server) poll(rejected [sha256.Size]byte) [sha256.Size]byte {
 		s.reloadFailure.Store(nil)
 		return from
 	}
-	if from == rejected {
+	if failure := s.reloadFailure.Load(); from == rejected && (failure == nil || !errors.As(*failure, new(*stores.OwnCertificateError))) {
 		return rejected
 	}
 	m, err := s.load(keys, trusted)
 	if err == nil {
 		err = m.checkExpiry()
 	}
+	if err == nil {
+		err = s.checkOwnCertificate(m)
+	}
 	if err != nil {
 		s.reloadFailure.Store(&err)
-		s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "error", err)
+		if from != rejected {
+			s.log.Warn("rejected changed TLS certificates; keeping the previous ones", "error", err)
+		}
 		return from
 	}
 	s.activate(m)
 	return rejected
+}
+
+// checkOwnCertificate returns an error if nodes would no longer accept each other with m. On a listener for clients it only warns, because the clients can
+// have a different CA than the node.
+func (s *Server) checkOwnCertificate(m *material) error {
+	err := stores.CheckOwnCertificate(s.Config(), m.config)
+	if err != nil && s.forNodes {
+		return fmt.Errorf("listener %s: %w", s.name, err)
+	}
+	if err != nil && m.config.ClientAuth != tls.NoClientCert {
+		s.log.Warn("the truststore no longer accepts the listener's own certificate, so it also rejects clients with a certificate from the same CA")
+	}
+	return nil
 }
 
 // activate makes m the configuration for new connections.

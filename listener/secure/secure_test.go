@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"kvorum/config"
@@ -169,4 +170,69 @@ func TestInvalidStores(t *testing.T) {
 			t.Errorf("got error %v, want prefix %s", err, c.want)
 		}
 	}
+}
+
+func TestNodesListenerRejectsStoresThatRejectItsOwnCertificate(t *testing.T) {
+	old, next := testcert.New(t, "authority"), testcert.New(t, "authority")
+	f := newFiles(t, old, time.Hour)
+	s, err := OpenForNodes(&f.listener, slog.New(slog.NewTextHandler(&f.log, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewed := testcert.PEM(t, next.Issue(t, pkix.Name{CommonName: "broker"}, time.Hour))
+	original, _ := os.ReadFile(f.keys)
+	var rejected [sha256.Size]byte
+	for _, c := range []struct {
+		what        string
+		keys, trust []byte
+		loaded      bool
+	}{
+		{"only the CA is replaced", original, next.PEM(), false},
+		{"only the certificate is replaced", renewed, old.PEM(), false},
+		{"the new CA is added", original, append(old.PEM(), next.PEM()...), true},
+		{"the certificate is replaced", renewed, append(old.PEM(), next.PEM()...), true},
+		{"the old CA is removed", renewed, next.PEM(), true},
+		{"both are replaced together", original, old.PEM(), true},
+	} {
+		before := s.Config()
+		f.log.Reset()
+		write(t, f.keys, c.keys)
+		write(t, f.trust, c.trust)
+		rejected = s.poll(s.poll(rejected))
+		renewErr := s.Renew(f.listener.TLS)
+		reported := strings.Contains(fmt.Sprint(s.Problems(1)), "no longer accept the node's own certificate")
+		if loaded := s.Config() != before; loaded != c.loaded || reported == loaded || (renewErr == nil) != loaded || strings.Count(f.log.String(), "\n") != 1 {
+			t.Errorf("%s: loaded %v, reported %v, Renew returned %v, log: %s", c.what, loaded, reported, renewErr, &f.log)
+		}
+	}
+}
+
+func TestClientsListenerCanStopTrustingItsOwnCA(t *testing.T) {
+	f := newFiles(t, testcert.New(t, "nodes"), time.Hour)
+	s, clients := f.open(t), testcert.New(t, "clients")
+	write(t, f.trust, clients.PEM())
+	s.poll([sha256.Size]byte{})
+	if !s.Config().ClientCAs.Equal(clients.Pool()) || !strings.Contains(f.log.String(), "no longer accepts the listener's own certificate") {
+		t.Errorf("the truststore must be loaded with a warning: %s", &f.log)
+	}
+}
+
+func TestRejectedStoresAreLoadedWhenThePreviousCertificateExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFiles(t, testcert.New(t, "old"), time.Hour)
+		s, err := OpenForNodes(&f.listener, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		first := s.Config()
+		write(t, f.keys, testcert.PEM(t, testcert.New(t, "next").Issue(t, pkix.Name{CommonName: "broker"}, 3*time.Hour)))
+		rejected := s.poll([sha256.Size]byte{})
+		if s.Config() != first {
+			t.Fatal("the untrusted certificate was loaded")
+		}
+		time.Sleep(2 * time.Hour)
+		if s.poll(rejected); s.Config() == first {
+			t.Error("the listener kept its expired certificate")
+		}
+	})
 }

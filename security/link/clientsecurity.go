@@ -16,6 +16,7 @@ import (
 	"kvorum/internal/reload"
 	"kvorum/security/expiry"
 	"kvorum/security/login"
+	"kvorum/security/stores"
 )
 
 // clientSecurity holds the TLS and SASL settings with which this node connects to the listeners of one name.
@@ -50,14 +51,18 @@ func newClientSecurity(name string, properties map[string]string, log *slog.Logg
 // openSettings loads the settings for properties. If base is not nil, they keep its tickets and tokens, whose issuer may be down.
 func openSettings(properties map[string]string, base *login.Settings) (*reload.Value[login.Settings], error) {
 	return reload.Open(func(previous *login.Settings) (*login.Settings, error) {
-		if previous = cmp.Or(previous, base); previous == nil {
+		from := cmp.Or(previous, base)
+		if from == nil {
 			return login.FromProperties(properties)
 		}
-		next, err := previous.ReloadStores(properties)
-		if err != nil {
-			return nil, err
+		next, err := from.ReloadStores(properties)
+		if err == nil {
+			err = checkExpiry(next)
 		}
-		return next, checkExpiry(next)
+		if err == nil && previous != nil { // The broker has validated a change of the properties before accepting it.
+			err = stores.CheckOwnCertificate(previous.TLS(""), next.TLS(""))
+		}
+		return next, err
 	}, login.StoreFiles(properties)...)
 }
 

@@ -346,3 +346,21 @@ func TestTLSChangeKeepsTheLoginAndProtectsItsSecret(t *testing.T) {
 		t.Error("the token must count as exposed only without host name verification")
 	}
 }
+
+func TestTruststoreThatRejectsTheOwnCertificateIsNotLoaded(t *testing.T) {
+	n := newNode(t, kafka.SSL, "")
+	peer := &securedPeer{tls: n.server(n.ca.Issue(t, pkix.Name{}, time.Hour))}
+	to, o, d := serve(t, peer.serve), options(), n.dialer(t)
+	o.Dial = d.Dial
+	other := testcert.New(t, "another authority").PEM()
+	for _, c := range []struct {
+		trusted  []byte
+		rejected bool
+	}{{other, true}, {append(n.ca.PEM(), other...), false}} {
+		n.write(t, "ssl.truststore.location", c.trusted)
+		if got := d.CheckCredentials(1); hasKind(got, problem.CertificateReloadFailed) != c.rejected {
+			t.Errorf("got %v, want a rejected reload: %v", got, c.rejected)
+		}
+		open(t, to, o)
+	}
+}
