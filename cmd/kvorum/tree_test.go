@@ -105,7 +105,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 	t.Parallel()
 	checkAllBut(t, "-o json", map[string]string{
 		"server": "has no result, and --log-format selects JSON logs", "dev": "like server", "console": "runs until it is stopped",
-		"topic consume": "-o is --offset, which also accepts json",
+		"topic consume": "-o is --offset, which also accepts json", "kubernetes watch-ca": "runs until it is stopped",
 	}, func(c *cobra.Command) bool {
 		return slices.ContainsFunc([]string{"output", "output-format"}, func(name string) bool {
 			return shorthandOf(c, name) == "o" && strings.Contains(c.Flag(name).Usage, "json")

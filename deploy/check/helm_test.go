@@ -68,6 +68,7 @@ var examples = map[string]string{
 		tls: {certManager: {enabled: true, issuerRef: {kind: ClusterIssuer, name: company}}}}`,
 	"ingress": `{external: {type: TLSPassthrough, domain: example.com, passthrough: {ingressClassName: nginx}}, tls: {certManager: {enabled: true}},
 		console: {ingress: {host: ops.example.com, className: nginx, tlsSecret: ops, annotations: {a: b}}}}`,
+	"declarations": `{mode: separate, apply: {prune: true, declarations: {topics: {orders: {}}, users: {billing: {passwordSecret: {name: billing}}}}}}`,
 	"customized": `{image: {repository: example.com/kvorum, tag: "1", pullSecrets: [registry]}, clusterId: hG3xW7bqRkKq2m0yN5vUsA,
 		brokers: {storage: {class: fast}, nodeSelector: {a: b}, tolerations: [{operator: Exists}], affinity: {nodeAffinity: {}}}, controllers: {replace: 2},
 		security: {adminSecret: admin, superUsers: ["User:ops"]}, tls: {caSecret: a, raftCASecret: b, extraNames: ["*.example.com"], trustedCAConfigMap: c},
@@ -112,7 +113,7 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// mounts checks that a pod's containers mount only volumes that exist, and that only the init container can read a CA key or the Kubernetes API.
+// mounts checks that a pod's containers mount only volumes that exist, and that the node's container can read neither a CA key nor the Kubernetes API.
 func mounts(t *testing.T, pod *corev1.PodSpec) {
 	t.Helper()
 	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
@@ -120,7 +121,7 @@ func mounts(t *testing.T, pod *corev1.PodSpec) {
 			if m.Name != "data" && !slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name }) {
 				t.Errorf("container %s mounts the unknown volume %s", c.Name, m.Name)
 			}
-			if (m.Name == "api" || strings.HasPrefix(m.Name, "ca-")) && c.Name != "configure" {
+			if c.Name != "configure" && (m.Name == "api" || strings.HasPrefix(m.Name, "ca-") && c.Name != "watch-ca") {
 				t.Errorf("container %s mounts the volume %s", c.Name, m.Name)
 			}
 			if strings.HasPrefix(m.MountPath, "/etc/ssl") {
@@ -208,7 +209,8 @@ func TestConfigValuesAreWrittenAsProperties(t *testing.T) {
 // A namespace whose ResourceQuota covers limits rejects a pod without them. For the hook, that would block every upgrade.
 func TestEveryContainerCanHaveLimits(t *testing.T) {
 	const limits = "{resources: {limits: {cpu: 1, memory: 1Gi}}}"
-	all := render(t, "kvorum", "{mode: separate, brokers: "+limits+", controllers: "+limits+", jobs: "+limits+"}")
+	all := render(t, "kvorum", "{mode: separate, tls: {caSecret: a}, apply: {declarations: {topics: {a: {}}}}, brokers: "+limits+", controllers: "+limits+
+		", jobs: "+limits+"}")
 	var containers []corev1.Container
 	for _, s := range only[*appsv1.StatefulSet](all) {
 		containers = slices.Concat(containers, s.Spec.Template.Spec.InitContainers, s.Spec.Template.Spec.Containers)

@@ -68,6 +68,7 @@ security:
 
 tls:
   # Secrets with the tls.crt and tls.key of two different CAs. If a name is empty, the chart generates that CA. Use them for nothing else.
+  # The pods follow a change of a Secret's content without a restart. Before you change a name, read docs/operate/kubernetes-security.md.
   caSecret: ""
   raftCASecret: ""
   # Additional DNS names for the brokers' certificates.
@@ -131,7 +132,20 @@ scaleDown:
   # The time after which the drain fails. Pass a longer --timeout to `helm upgrade`.
   maxWait: 1h
 
-# The jobs that drain and unregister brokers.
+# Runs `kvorum apply` after each installation, upgrade and rollback. See docs/operate/kubernetes-gitops.md.
+apply:
+  # The topics, users, acls, quotas, guardrails and owns of a `kvorum apply` file. A user has a passwordSecret instead of a password:
+  #   topics:
+  #     orders: {partitions: 12, configs: {retention.ms: 604800000}}
+  #   users:
+  #     billing: {passwordSecret: {name: billing-kafka, key: password}}
+  #   acls:
+  #     - {allow: "User:billing", consume: ["topic:orders", "group:billing"]}
+  declarations: {}
+  # Also deletes the resources that match declarations.owns but are not declared.
+  prune: false
+
+# The chart's jobs, and the sidecar that watches tls.caSecret and tls.raftCASecret.
 jobs:
   resources:
     requests: {cpu: 50m, memory: 128Mi}

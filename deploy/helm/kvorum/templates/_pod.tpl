@@ -33,7 +33,7 @@ terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{/* The volume for /etc/kvorum, with the admin's profile. The argument is (list ROOT OPTIONAL). */}}
+{{/* The volume for /etc/kvorum in a job, with the admin's profile. The argument is (list ROOT OPTIONAL). */}}
 {{- define "kvorum.clientVolume" -}}
 {{- $root := first . -}}
 - name: client
@@ -77,7 +77,7 @@ clients: {{ $name }}-clients-tls
 {{- end }}
 {{- end }}
 
-{{/* The volumes of a node, except for its data. Only the init container mounts the CA keys and the Kubernetes API credentials. */}}
+{{/* The volumes of a node, except for its data. The node's container mounts neither the CA keys nor the Kubernetes API credentials. */}}
 {{- define "kvorum.nodeVolumes" -}}
 {{- $root := first . }}
 {{- $v := $root.Values -}}
@@ -95,14 +95,21 @@ clients: {{ $name }}-clients-tls
       - serviceAccountToken: {path: token}
       - configMap: {name: kube-root-ca.crt}
       - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
-{{ include "kvorum.clientVolume" (list $root false) }}
-{{- range $kind, $secret := include "kvorum.certificates" . | fromYaml }}
-{{- if $v.tls.certManager.enabled }}
-- {name: tls-{{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
+{{- if and $v.security.enabled (not $v.tls.certManager.enabled) }}
+{{- /* Commands use the node's truststore, which has both CAs during a rotation. */}}
+- name: client
+  projected:
+    defaultMode: 0440
+    sources:
+      - configMap: {name: {{ include "kvorum.name" $root }}-client, items: [{key: profiles.yaml, path: profiles.yaml}]}
+      - downwardAPI: {items: [{path: client.properties, fieldRef: {fieldPath: "metadata.annotations['kvorum/client.properties']"}}]}
+      - secret: {name: {{ include "kvorum.adminSecret" $root | quote }}, items: [{key: password, path: password}]}
+      - secret: {name: {{ include "kvorum.caSecret" $root | quote }}, items: [{key: tls.crt, path: ca.crt}]}
 {{- else }}
-- {name: tls-{{ $kind }}, secret: {secretName: {{ quote $secret }}, items: [{key: tls.crt, path: ca.crt}]}}
-- {name: ca-{{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
+{{ include "kvorum.clientVolume" (list $root false) }}
 {{- end }}
+{{- range $kind, $secret := include "kvorum.certificates" . | fromYaml }}
+- {name: {{ ternary "tls" "ca" $v.tls.certManager.enabled }}-{{ $kind }}, secret: {secretName: {{ quote $secret }}, defaultMode: 0440}}
 {{- end }}
 {{- with $v.tls.trustedCAConfigMap }}
 - {name: trusted, configMap: {name: {{ quote . }}, items: [{key: ca.crt, path: ca.crt}]}}
@@ -148,8 +155,10 @@ volumeMounts:
   - {name: tmp, mountPath: /tmp}
   - {name: config, mountPath: /mnt/shared/config, readOnly: true}
   - {name: client, mountPath: /etc/kvorum, readOnly: true}
+  {{- if $v.tls.certManager.enabled }}
   {{- range $kind, $_ := include "kvorum.certificates" . | fromYaml }}
   - {name: tls-{{ $kind }}, mountPath: /mnt/tls/{{ $kind }}, readOnly: true}
+  {{- end }}
   {{- end }}
   {{- if $v.tls.trustedCAConfigMap }}
   - {name: trusted, mountPath: /mnt/trusted, readOnly: true}
@@ -159,7 +168,7 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* The init container that writes a node's configuration. The argument is (list ROOT POD COMPONENT). */}}
+{{/* The init containers that write a node's configuration and certificates. The argument is (list ROOT POD COMPONENT). */}}
 {{- define "kvorum.configure" -}}
 {{- $root := first . }}
 {{- $v := $root.Values }}
@@ -212,4 +221,27 @@ volumeMounts:
     {{- range $kind, $_ := $cas }}
     - {name: ca-{{ $kind }}, mountPath: /mnt/ca/{{ $kind }}, readOnly: true}
     {{- end }}
+{{- /* A generated CA is immutable, so only the user's own Secrets need the sidecar. */}}
+{{- $watched := dict }}
+{{- if and $cas.node $v.tls.caSecret }}{{ $_ := set $watched "node" "--ca" }}{{ end }}
+{{- if and $cas.raft $v.tls.raftCASecret }}{{ $_ := set $watched "raft" "--raft-ca" }}{{ end }}
+{{- if $watched }}
+- name: watch-ca
+  restartPolicy: Always
+  {{- include "kvorum.container" $root | nindent 2 }}
+  resources: {{ toJson $v.jobs.resources }}
+  args:
+    - kubernetes
+    - watch-ca
+    - --domain={{ include "kvorum.domain" $root }}
+    - --dir=/mnt/shared/config
+    {{- range $kind, $flag := $watched }}
+    - {{ $flag }}=/mnt/ca/{{ $kind }}
+    {{- end }}
+  volumeMounts:
+    - {name: config, mountPath: /mnt/shared/config}
+    {{- range $kind, $_ := $watched }}
+    - {name: ca-{{ $kind }}, mountPath: /mnt/ca/{{ $kind }}, readOnly: true}
+    {{- end }}
+{{- end }}
 {{- end }}

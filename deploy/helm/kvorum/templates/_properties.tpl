@@ -54,7 +54,7 @@ node.id and broker.rack. The result must not depend on brokers.replicas, because
   "kvorum.raft.voters" (printf "%s:9094" (join ":9094," $voters))
   "kvorum.raft.tls.certificate.file" (ternary "/mnt/tls/raft/tls.crt" "/mnt/shared/config/raft.pem" $certManager)
   "kvorum.raft.tls.key.file" (ternary "/mnt/tls/raft/tls.key" "/mnt/shared/config/raft.pem" $certManager)
-  "kvorum.raft.tls.ca.file" "/mnt/tls/raft/ca.crt") }}
+  "kvorum.raft.tls.ca.file" (ternary "/mnt/tls/raft/ca.crt" "/mnt/shared/config/raft-ca.crt" $certManager)) }}
 {{- end }}
 
 {{- if $v.security.enabled }}
@@ -62,7 +62,7 @@ node.id and broker.rack. The result must not depend on brokers.replicas, because
   "listener.security.protocol.map" "CLIENTS:SASL_SSL,EXTERNAL:SASL_SSL,INTERNAL:SSL,CONTROLLER:SSL"
   "sasl.enabled.mechanisms" "SCRAM-SHA-256,SCRAM-SHA-512"
   "ssl.keystore.location" (ternary "/mnt/tls/node/tls-combined.pem" "/mnt/shared/config/listener.pem" $certManager)
-  "ssl.truststore.location" "/mnt/tls/node/ca.crt"
+  "ssl.truststore.location" (ternary "/mnt/tls/node/ca.crt" "/mnt/shared/config/ca.crt" $certManager)
   "listener.name.internal.ssl.client.auth" "required"
   "listener.name.controller.ssl.client.auth" "required"
   "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -97,12 +97,27 @@ node.id and broker.rack. The result must not depend on brokers.replicas, because
 {{- end }}
 {{- end }}
 
+{{/* The client properties of the user admin. The argument is the path of the truststore. */}}
+{{- define "kvorum.clientProperties" -}}
+config.providers=dir
+config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
+security.protocol=SASL_SSL
+ssl.truststore.type=PEM
+ssl.truststore.location={{ . }}
+sasl.mechanism=SCRAM-SHA-512
+sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="${dir:/etc/kvorum:password}";
+{{- end }}
+
 {{/*
 The templates that the pods of a component use, as pod annotations. The argument is (list ROOT COMPONENT). A change of the configs is then
 a change of the pod template, and a pod whose host reboots during a rolling update keeps the configs that match its arguments.
 */}}
 {{- define "kvorum.templates" -}}
 {{- $root := first . }}
+{{- if and $root.Values.security.enabled (not $root.Values.tls.certManager.enabled) }}
+kvorum/client.properties: |
+  {{- include "kvorum.clientProperties" "/mnt/shared/config/ca.crt" | nindent 2 }}
+{{- end }}
 {{- if eq (last .) "broker" }}
 kvorum/broker.properties: |
   {{- include "kvorum.properties" (list $root "broker") | trim | nindent 2 }}

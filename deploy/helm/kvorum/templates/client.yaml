@@ -17,11 +17,5 @@ data:
   {{- if .Values.security.enabled }}
         command_config: /etc/kvorum/client.properties
   client.properties: |
-    config.providers=dir
-    config.providers.dir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
-    security.protocol=SASL_SSL
-    ssl.truststore.type=PEM
-    ssl.truststore.location=/etc/kvorum/ca.crt
-    sasl.mechanism=SCRAM-SHA-512
-    sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="admin" password="${dir:/etc/kvorum:password}";
+    {{- include "kvorum.clientProperties" "/etc/kvorum/ca.crt" | nindent 4 }}
   {{- end }}

@@ -137,16 +137,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	if err != nil {
 		return nil, err
 	}
-	moves, err := reconcile.Moves(ctx, c, plan)
-	if err != nil {
-		return nil, err
-	}
-	if d.out.IsTable() {
-		err = writePlan(cmd.OutOrStdout(), plan, moves)
-	} else {
-		err = d.out.Print(cmd, plan, nil)
-	}
-	if err != nil {
+	if err := d.print(ctx, cmd, c, plan); err != nil {
 		return nil, err
 	}
 	reportPatterns(ctx, cmd, c, want, plan)
@@ -158,6 +149,18 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 		return plan, withFilePositions(plan, err)
 	}
 	return plan, warnOfNewTopics(ctx, cmd, c, plan)
+}
+
+// print prints the plan, with the reassignments that it causes.
+func (d *applyOptions) print(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, plan *declared.Plan) error {
+	moves, err := reconcile.Moves(ctx, c, plan)
+	if err != nil {
+		return err
+	}
+	if d.out.IsTable() {
+		return writePlan(cmd.OutOrStdout(), plan, moves)
+	}
+	return d.out.Print(cmd, plan, nil)
 }
 
 // withFilePositions prefixes the error of each rejected topic with the file and line that declare the topic.

@@ -3,7 +3,6 @@ package kubernetes
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,11 +17,7 @@ import (
 	"kvorum/cmd/kvorum/internal/output"
 	"kvorum/config"
 	"kvorum/internal/bounded/readall"
-	"kvorum/security/authority"
 )
-
-// nodeCN is the common name of every node certificate. The chart lists it in super.users.
-const nodeCN = "kvorum-node"
 
 // configureFlags holds the flags of `kvorum kubernetes configure`.
 type configureFlags struct {
@@ -59,7 +54,8 @@ func configureCommand() *cobra.Command {
 			"node.id, and selects the template. In the template, %HOST% stands for the pod's DNS name and\n" +
 			"%EXTERNAL% for its address outside Kubernetes. The command waits for a load balancer's address.\n\n" +
 			"A CA directory contains tls.crt and tls.key. The certificates, listener.pem and raft.pem, are\n" +
-			"valid until their CA expires, and are replaced whenever the pod is created.",
+			"valid until their CA expires, and are replaced whenever the pod is created. The truststores, ca.crt\n" +
+			"and raft-ca.crt, have all certificates in tls.crt.",
 		Example: "  kvorum kubernetes configure --pod kvorum-broker-100 --domain kvorum-nodes.kafka.svc \\\n" +
 			"    --broker-template broker.properties --dir /mnt/shared/config --dry-run",
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd, &out) },
@@ -172,13 +168,13 @@ func (f *configureFlags) files(p *podConfig) (map[string][]byte, error) {
 	}
 	files := map[string][]byte{"server.properties": []byte(p.properties(string(template)))}
 	if f.ca != "" {
-		if files["listener.pem"], err = issue(f.ca, p.Names); err != nil {
-			return nil, fmt.Errorf("issue the listener certificate with the CA in %s: %w", f.ca, err)
+		if err := listenerStores.create(files, f.ca, p.Names); err != nil {
+			return nil, err
 		}
 	}
 	if f.raftCA != "" && p.Controller {
-		if files["raft.pem"], err = issue(f.raftCA, []string{p.Host}); err != nil {
-			return nil, fmt.Errorf("issue the Raft certificate with the CA in %s: %w", f.raftCA, err)
+		if err := raftStores.create(files, f.raftCA, []string{p.Host}); err != nil {
+			return nil, err
 		}
 	}
 	return files, nil
@@ -191,29 +187,4 @@ func (p *podConfig) properties(template string) string {
 		text += "broker.rack=" + config.EscapeValue(p.Rack) + "\n"
 	}
 	return text
-}
-
-// issue returns a PEM keystore for the hosts, signed by the CA in dir. Nothing renews the certificate while the pod runs, so it lasts as long as the CA.
-func issue(dir string, hosts []string) ([]byte, error) {
-	key, err := readall.File(filepath.Join(dir, "tls.key"))
-	if err != nil {
-		return nil, err
-	}
-	certificate, err := readall.File(filepath.Join(dir, "tls.crt"))
-	if err != nil {
-		return nil, err
-	}
-	ca, err := authority.Read(key, certificate)
-	if err != nil {
-		return nil, err
-	}
-	if !ca.Certificate.IsCA {
-		return nil, fmt.Errorf("certificate %s is not a CA certificate", ca.Certificate.Subject)
-	}
-	pair, err := ca.Issue(nodeCN, hosts, time.Now(), math.MaxInt64)
-	if err != nil {
-		return nil, err
-	}
-	keystore, err := pair.KeyPEM()
-	return append(keystore, pair.CertificatePEM()...), err
 }

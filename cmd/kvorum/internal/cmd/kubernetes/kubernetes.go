@@ -23,7 +23,7 @@ func Command() *cobra.Command {
 			"containers and jobs. They read the Kubernetes API with the pod's service account, and never\n" +
 			"write to it.",
 	}
-	cmd.AddCommand(configureCommand(), drainCommand(), finishCommand())
+	cmd.AddCommand(configureCommand(), watchCACommand(), applyCommand(), drainCommand(), finishCommand())
 	return cmd
 }
 

@@ -1,0 +1,76 @@
+{{- /*
+The job that applies the declarations. It is not a hook, because it can wait for the cluster for longer than Helm's timeout. A job is immutable, so each
+revision and each change of values gives it a new name.
+*/}}
+{{- if (.Values.apply).declarations }}
+{{- $name := include "kvorum.name" . }}
+{{- $id := list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- $declarations := include "kvorum.declarations" . | fromJson }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "kvorum.metadata" (list . "-declarations") | nindent 2 }}
+data:
+  {{- dict "id" $id "errors" $declarations.errors "declarations.yaml" (print $declarations.text "\n") | toYaml | nindent 2 }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "kvorum.metadata" (list . "-apply") | nindent 2 }}
+---
+# The job reads the passwords from the API, because a pod with the volume of a missing Secret would wait instead of failing.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  {{- include "kvorum.metadata" (list . "-apply") | nindent 2 }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-broker, {{ $name }}-controller], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-declarations, {{ $name }}-rollback], verbs: [get]}
+  {{- with $declarations.secrets }}
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson . }}, verbs: [get]}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  {{- include "kvorum.metadata" (list . "-apply") | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-apply}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}-apply, namespace: {{ quote .Release.Namespace }}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "kvorum.metadata" (list . (print "-apply-" $id)) | nindent 2 }}
+    app.kubernetes.io/component: apply
+spec:
+  {{- include "kvorum.applyJob" (list . "apply" (list (print "--id=" $id) (printf "--rollback-configmap=%s-rollback" $name))) | nindent 2 }}
+
+{{- /*
+The hooks are only for Helm itself and Flux, in which `lookup` returns a list. Argo CD reports the job's failure without a hook. A PostSync hook would make
+its sync wait for healthy pods, and so block the next sync, which may be the one that repairs them.
+*/}}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace "" }}
+---
+# Helm does not wait for jobs by default, so this hook reports a mistake. It runs after Helm has updated all objects.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "kvorum.metadata" (list . "-check-declarations") | nindent 2 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  {{- include "kvorum.applyJob" (list . "check-declarations" (list (print "--id=" $id) "--dry-run" "--retry-for=15s")) | nindent 2 }}
+---
+# A rollback installs the objects of this revision unchanged. This object tells the job that its declarations are older than the cluster's topics.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "kvorum.metadata" (list . "-rollback") | nindent 2 }}
+  annotations: {helm.sh/hook: pre-rollback}
+data:
+  id: {{ quote $id }}
+{{- end }}
+{{- end }}
