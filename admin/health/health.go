@@ -56,6 +56,7 @@ type Finding struct {
 	OmittedPartitions int `json:"omitted_partitions,omitempty"`
 
 	certificate certificate // the affected certificate, if any
+	degraded    bool        // a node is down, behind or cut off, or its state is unknown
 }
 
 // Values of Finding.Of.

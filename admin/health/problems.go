@@ -129,8 +129,9 @@ func (r *nodeReport) failure() Finding {
 	}
 	f := Finding{
 		Of: of, Problem: fmt.Sprintf("%s %d did not report its problems (%s)", role, r.node, conn.Reason(r.err)), Partitions: []string{},
-		Meaning: "this check is incomplete, because only the node itself can detect conditions such as a lost log",
-		Remedy:  "check again, and read the node's log if the error persists",
+		degraded: true,
+		Meaning:  "this check is incomplete, because only the node itself can detect conditions such as a lost log",
+		Remedy:   "check again, and read the node's log if the error persists",
 	}
 	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
 		f.Remedy = "run the check as a principal that has the DESCRIBE permission on the cluster"

@@ -92,7 +92,7 @@ func evaluateQuorum(resp *kmsg.DescribeQuorumResponse, err error) quorumView {
 	var none *failure.NoController
 	if errors.As(err, &none) {
 		f := &Finding{
-			Of: OfControllers, Problem: "no controller is active", Partitions: []string{},
+			Of: OfControllers, Problem: "no controller is active", Partitions: []string{}, degraded: true,
 			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
 			Remedy: "start a majority of the controllers. If they are running, check their logs for a full disk, an expired certificate or a network " +
 				"failure. If they cannot be started, see docs/operate/repair.md",
@@ -125,7 +125,7 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 		margin = "that is less than a majority, so metadata changes can stall"
 	}
 	found.finding = &Finding{
-		Of: OfControllers, Problem: quorum.DescribeLagging(behind), Partitions: []string{},
+		Of: OfControllers, Problem: quorum.DescribeLagging(behind), Partitions: []string{}, degraded: true,
 		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
 		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []advice.Advice{{Step: advice.ShowQuorum}},
@@ -177,7 +177,7 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 	for _, id := range slices.Sorted(maps.Keys(hosts)) {
 		h.Missing = append(h.Missing, id)
 		f := Finding{
-			Of: OfBroker, Problem: fmt.Sprintf("broker %d has replicas but is not registered", id), Partitions: hosts[id],
+			Of: OfBroker, Problem: fmt.Sprintf("broker %d has replicas but is not registered", id), Partitions: hosts[id], degraded: true,
 			Meaning: "these partitions have fewer available replicas than their replication factor",
 			Remedy:  "start the broker, or start another one that can take over its replicas",
 		}
@@ -191,7 +191,7 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 
 func brokerFinding(b *cluster.BrokerInfo, leads, hosts []string) Finding {
 	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: fmt.Sprintf("%d partitions are under-replicated", len(hosts)),
-		Remedy: "start the broker; if it is running, check its log"}
+		Remedy: "start the broker; if it is running, check its log", degraded: len(hosts) > 0}
 	if len(hosts) == 1 {
 		f.Meaning = "1 partition is under-replicated"
 	}
@@ -224,7 +224,7 @@ func isolatedFinding(address string, brokers []cluster.BrokerInfo, leader int32)
 		name = fmt.Sprintf("broker %d", brokers[i].ID)
 	}
 	return Finding{
-		Of: OfBroker, Problem: name + " cannot reach the active controller", Partitions: []string{},
+		Of: OfBroker, Problem: name + " cannot reach the active controller", Partitions: []string{}, degraded: true,
 		Meaning: fmt.Sprintf("other brokers reach controller %d, which is active; this broker serves outdated metadata and cannot forward changes", leader),
 		Remedy:  "check the broker's log and its network connection to the controllers; do not restart or recover the controllers",
 	}

@@ -102,18 +102,18 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 		cmd.Long = "Make the broker the preferred leader for its share of partitions again, and elect it for those where\n" +
 			"it is in the ISR. For the other partitions, auto.leader.rebalance.enable or\n" +
 			"`kvorum partitions elect` moves leadership later.\n\n" +
-			"With --when-healthy, the command first runs the checks of `kvorum cluster health`. If they find a\n" +
-			"problem, it changes nothing and exits with status 2. In a rolling restart, repeat the command until\n" +
-			"it succeeds before you restart the next broker. Problems of mirrors are ignored, because they do not\n" +
-			"make a restart unsafe."
+			"With --when-healthy, the command first runs the checks of `kvorum cluster health`. If a controller\n" +
+			"or a replica is down, behind or failing, it changes nothing and exits with status 2. In a rolling\n" +
+			"restart, repeat the command until it succeeds before you restart the next broker. Other findings,\n" +
+			"such as an unreachable bucket, are ignored, because they do not make a restart unsafe."
 		cmd.Example = "  kvorum cluster maintenance stop --broker 3 --dry-run\n  kvorum cluster maintenance stop --broker 3\n" +
 			"  kvorum cluster maintenance stop --broker 3 --when-healthy"
-		cmd.Flags().BoolVar(&whenHealthy, "when-healthy", false, "change nothing unless the cluster is healthy")
+		cmd.Flags().BoolVar(&whenHealthy, "when-healthy", false, "change nothing unless all controllers and replicas are in sync")
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
 			if whenHealthy {
-				if err := healthy(ctx, c); err != nil {
+				if err := checkRedundancy(ctx, c); err != nil {
 					return err
 				}
 			}
@@ -140,18 +140,15 @@ func maintenanceChange(flags *connect.BrokerFlags, start bool) *cobra.Command {
 	return cmd
 }
 
-// healthy returns an error that lists the cluster's problems, or nil if there are none. It ignores the problems of mirrors, so that an outage of another
-// cluster cannot stall a rolling restart or keep a restarted pod unready.
-func healthy(ctx context.Context, c *admin.Cluster) error {
+// checkRedundancy returns an error that lists the reasons why the next node must not restart yet, or nil if there are none.
+func checkRedundancy(ctx context.Context, c *admin.Cluster) error {
 	h, err := health.Check(ctx, c)
 	if err != nil {
 		return err
 	}
 	var wrong []string
-	for i := range h.Findings {
-		if f := &h.Findings[i]; f.Of != health.OfMirrors {
-			wrong = append(wrong, headline(f))
-		}
+	for _, f := range health.RestartBlockers(h) {
+		wrong = append(wrong, headline(&f))
 	}
 	if len(wrong) == 0 {
 		return nil
