@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"io"
 	"log/slog"
 	"net/http"
@@ -28,8 +27,6 @@ const (
 	headerBytes   = 16 << 10
 	// responseTimeout limits the time to write a response. It is longer than Prometheus's default scrape timeout.
 	responseTimeout = 30 * time.Second
-	// healthTimeout is how long an event loop may take to respond to a liveness check.
-	healthTimeout = 3 * time.Second
 	// maxScrapes limits concurrent scrapes, because each one iterates over all partitions. An address gets only one slot, so that a client that
 	// reads slowly cannot block Prometheus.
 	maxScrapes = 2
@@ -54,7 +51,7 @@ type statusSources struct {
 	logger       *slog.Logger
 }
 
-// handler serves /metrics, /health and /ready.
+// handler serves /metrics and the health checks.
 func (o *statusSources) handler() *http.ServeMux {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(o.meter, diskCollector{o.disks}, taskCollector{o.controller}, collectors.NewGoCollector(),
@@ -93,6 +90,7 @@ func (o *statusSources) handler() *http.ServeMux {
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Ready }) })
+	mux.HandleFunc("GET /available", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Available }) })
 	return mux
 }
 
@@ -108,79 +106,4 @@ func (o *statusSources) disks() []diskspace.Status {
 		}
 	}
 	return all
-}
-
-// health is the JSON body of both /health and /ready. The two endpoints differ only in their status code.
-type health struct {
-	Node  kafka.NodeID `json:"node"`
-	Roles []string     `json:"roles"`
-	// Alive reports whether the node's event loops are responsive, and Ready whether the node is able to serve. Reasons explains why it is not.
-	Alive      bool           `json:"alive"`
-	Ready      bool           `json:"ready"`
-	Reasons    []string       `json:"reasons,omitempty"`
-	Controller *quorum.Health `json:"controller,omitempty"`
-	Broker     *broker.Health `json:"broker,omitempty"`
-	// Disks holds the status of the node's monitored directories.
-	Disks []diskspace.Status `json:"disks,omitempty"`
-}
-
-func (o *statusSources) health(ctx context.Context) *health {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
-	defer cancel()
-	h := &health{Node: o.node, Alive: true}
-	if o.controller != nil {
-		c := o.controller.Health(ctx)
-		h.Roles = append(h.Roles, "controller")
-		h.Controller, h.Alive = &c, h.Alive && c.Alive
-		if c.Reason != "" {
-			h.Reasons = append(h.Reasons, c.Reason)
-		}
-	}
-	if o.broker != nil {
-		b := o.broker.Health()
-		h.Roles = append(h.Roles, "broker")
-		h.Broker, h.Alive = &b, h.Alive && b.Alive
-		h.Reasons = append(h.Reasons, b.NotReady...)
-		if o.broker.AwaitsOAuthKeys() {
-			h.Reasons = append(h.Reasons, "every listener requires OAUTHBEARER, and the OAuth provider's signing keys (JWKS) have not been fetched")
-		}
-	}
-	h.Reasons = append(h.Reasons, o.metadataProblems()...)
-	if o.phase != "" {
-		h.Reasons = append(h.Reasons, o.phase)
-	}
-	h.Disks = o.disks()
-	for _, d := range h.Disks {
-		if reason := d.Problem(); reason != "" {
-			h.Reasons = append(h.Reasons, reason)
-		}
-	}
-	h.Ready = h.Alive && len(h.Reasons) == 0
-	return h
-}
-
-// metadataProblems describes the problems that cut the whole node off from the cluster's metadata. Problems of single
-// partitions do not make a node unready.
-func (o *statusSources) metadataProblems() (reasons []string) {
-	if o.problems == nil {
-		return nil
-	}
-	for _, p := range o.problems() {
-		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored {
-			reasons = append(reasons, p.Summary+"; "+p.Remedy)
-		}
-	}
-	return reasons
-}
-
-// respond writes the node's health with status 200 if good returns true, and 503 otherwise.
-func (o *statusSources) respond(w http.ResponseWriter, r *http.Request, good func(*health) bool) {
-	h := o.health(r.Context())
-	w.Header().Set("Content-Type", "application/json")
-	if !good(h) {
-		w.WriteHeader(http.StatusServiceUnavailable)
-	}
-	if err := json.NewEncoder(w).Encode(h); err != nil {
-		o.logger.Debug("cannot write health check response", "error", err)
-	}
 }

@@ -91,7 +91,7 @@ func TestMetricsAndHealth(t *testing.T) {
 			break
 		}
 	}
-	for _, path := range []string{"/health", "/ready"} {
+	for _, path := range []string{"/health", "/ready", "/available"} {
 		status, text := get(ctx, t, at.HTTP, path)
 		var h struct {
 			Alive, Ready bool
@@ -158,6 +158,9 @@ func TestNotReady(t *testing.T) {
 			break
 		}
 		time.Sleep(10 * time.Millisecond)
+	}
+	if status, text := get(ctx, t, at, "/available"); status != http.StatusServiceUnavailable || !strings.Contains(text, `"available":false`) {
+		t.Errorf("/available: %d %s", status, text)
 	}
 	stop()
 }

@@ -90,7 +90,7 @@ func (w *web) close() {
 	w.ended.Wait()
 }
 
-// show adds the node's roles to /metrics, /health and /ready. A role that the node lacks is nil.
+// show adds the node's roles to /metrics and the health checks. A role that the node lacks is nil.
 func (w *web) show(c *controllerRole, b *brokerRole) {
 	if w != nil {
 		w.put(c, b, "")
