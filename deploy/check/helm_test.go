@@ -113,7 +113,7 @@ func TestChart(t *testing.T) {
 	}
 }
 
-// mounts checks that a pod's containers mount only volumes that exist, and that the node's container can read neither a CA key nor the Kubernetes API.
+// mounts checks that a pod's containers mount only volumes that exist, and that the node's container cannot read a CA key.
 func mounts(t *testing.T, pod *corev1.PodSpec) {
 	t.Helper()
 	for _, c := range slices.Concat(pod.InitContainers, pod.Containers) {
@@ -121,7 +121,7 @@ func mounts(t *testing.T, pod *corev1.PodSpec) {
 			if m.Name != "data" && !slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name }) {
 				t.Errorf("container %s mounts the unknown volume %s", c.Name, m.Name)
 			}
-			if c.Name != "configure" && (m.Name == "api" || strings.HasPrefix(m.Name, "ca-") && c.Name != "watch-ca") {
+			if strings.HasPrefix(m.Name, "ca-") && c.Name != "configure" && c.Name != "watch-ca" {
 				t.Errorf("container %s mounts the volume %s", c.Name, m.Name)
 			}
 			if strings.HasPrefix(m.MountPath, "/etc/ssl") {
@@ -244,6 +244,7 @@ func TestChartRejectsBadValues(t *testing.T) {
 		`external: {type: Route}`:                                           "type",
 		`external: {port: 70000}`:                                           "port",
 		`tieredStorage: {url: "gs://bucket"}`:                               "url",
+		`safeStop: {maxWaitSeconds: 1h}`:                                    "maxWaitSeconds",
 		`scaleDown: {maxWait: soon}`:                                        "maxWait",
 		`security: {superUsers: [ops]}`:                                     "superUsers",
 		`config: {a: [b]}`:                                                  "config",
@@ -275,5 +276,15 @@ func TestAzureNeedsNoAWSKeys(t *testing.T) {
 	out, err := helm(t, `tieredStorage: {url: "azblob://container?account=a", credentialsSecret: azure}`, "template", "kvorum", chart)
 	if err != nil || !strings.Contains(out, "key: AZURE_STORAGE_KEY") || strings.Contains(out, "AWS_") {
 		t.Errorf("got %s (%v), want only the Azure key", out, err)
+	}
+}
+
+// `helm upgrade --reuse-values` from release 0.9.0 renders the chart without the defaults that were added since.
+func TestSafeStopsAreOnUnlessDisabled(t *testing.T) {
+	for values, want := range map[string]string{`{}`: "true", `safeStop: null`: "true", `safeStop: {enabled: false}`: "false"} {
+		out, err := helm(t, values, "template", "kvorum", chart)
+		if err != nil || !strings.Contains(out, `enabled: "`+want) || !strings.Contains(out, "terminationGracePeriodSeconds: 86400") {
+			t.Errorf("%s: got %.300q (%v), want enabled=%s and the default grace period", values, out, err, want)
+		}
 	}
 }

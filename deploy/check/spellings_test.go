@@ -112,7 +112,7 @@ func wrapped(format string) spelling {
 
 var (
 	// generated matches the output that is random, or that is a hash of the values.
-	generated = regexp.MustCompile(`-finish-[0-9a-f]{8}|(?m)^  (password|tls\.crt|tls\.key|clusterId): .*`)
+	generated = regexp.MustCompile(`-(finish|rollout)-[0-9a-f]{8}|(?m)^  (password|tls\.crt|tls\.key|clusterId): .*`)
 	// rejection matches a line of an error that names values.
 	rejection = regexp.MustCompile(`at '([^']*)': (?:missing propert(?:y|ies) '(.*)')?`)
 )

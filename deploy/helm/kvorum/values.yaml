@@ -40,7 +40,7 @@ brokers:
 controllers:
   # Fixed: 1, 3 or 5.
   replicas: 3
-  # The ID of a controller that has lost its volume. A job adds it back to the quorum. Unset the value afterward.
+  # Not needed, because a controller with an empty volume rejoins by itself. With a controller's ID, the job NAME-replace-ID waits until it has.
   replace: null
   # The remaining values apply only in separate mode.
   resources:
@@ -125,6 +125,13 @@ serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
+
+# A pod stops only when that leaves the quorum and all partitions writable. See docs/operate/kubernetes-maintenance.md.
+safeStop:
+  # With false, no pod waits. The change takes effect without a restart.
+  enabled: true
+  # The pods' termination grace period, after which they stop anyway.
+  maxWaitSeconds: 86400
 
 scaleDown:
   # The replication throttle per broker while a broker is drained, such as 50MB. If it is empty, there is no limit.

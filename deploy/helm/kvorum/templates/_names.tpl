@@ -94,3 +94,8 @@ secret: {{ include "kvorum.name" . }}-{{ ternary "node" "clients" (empty .Values
 key: ca.crt
 {{- end }}
 {{- end }}
+
+{{/* The suffix of a job that is not a hook. A job is immutable, so each revision and each change of values gives it a new name. */}}
+{{- define "kvorum.jobID" -}}
+{{ list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- end }}

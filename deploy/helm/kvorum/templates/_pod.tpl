@@ -77,7 +77,7 @@ clients: {{ $name }}-clients-tls
 {{- end }}
 {{- end }}
 
-{{/* The volumes of a node, except for its data. The node's container mounts neither the CA keys nor the Kubernetes API credentials. */}}
+{{/* The volumes of a node, except for its data. The node's container does not mount the CA keys. */}}
 {{- define "kvorum.nodeVolumes" -}}
 {{- $root := first . }}
 {{- $v := $root.Values -}}
@@ -89,12 +89,6 @@ clients: {{ $name }}-clients-tls
       {{- range $key, $_ := include "kvorum.templates" . | fromYaml }}
       - {path: {{ base $key }}, fieldRef: {fieldPath: "metadata.annotations['{{ $key }}']"}}
       {{- end }}
-- name: api
-  projected:
-    sources:
-      - serviceAccountToken: {path: token}
-      - configMap: {name: kube-root-ca.crt}
-      - downwardAPI: {items: [{path: namespace, fieldRef: {fieldPath: metadata.namespace}}]}
 {{- if and $v.security.enabled (not $v.tls.certManager.enabled) }}
 {{- /* Commands use the node's truststore, which has both CAs during a rotation. */}}
 - name: client
@@ -217,7 +211,6 @@ volumeMounts:
   volumeMounts:
     - {name: config, mountPath: /mnt/shared/config}
     - {name: templates, mountPath: /mnt/templates, readOnly: true}
-    - {name: api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
     {{- range $kind, $_ := $cas }}
     - {name: ca-{{ $kind }}, mountPath: /mnt/ca/{{ $kind }}, readOnly: true}
     {{- end }}

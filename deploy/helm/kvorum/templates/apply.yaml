@@ -1,10 +1,7 @@
-{{- /*
-The job that applies the declarations. It is not a hook, because it can wait for the cluster for longer than Helm's timeout. A job is immutable, so each
-revision and each change of values gives it a new name.
-*/}}
+{{- /* The job that applies the declarations. It is not a hook, because it can wait for the cluster for longer than Helm's timeout. */}}
 {{- if (.Values.apply).declarations }}
 {{- $name := include "kvorum.name" . }}
-{{- $id := list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- $id := include "kvorum.jobID" . }}
 {{- $declarations := include "kvorum.declarations" . | fromJson }}
 apiVersion: v1
 kind: ConfigMap

@@ -20,7 +20,9 @@ metadata:
   annotations: {{ toJson $annotations }}
 spec:
   type: {{ ternary "ClusterIP" $e.type $passthrough }}
-  publishNotReadyAddresses: true # a broker can lead partitions before its pod is ready
+  {{- if $i }}
+  publishNotReadyAddresses: true # a broker can lead partitions before its pod is ready, and while the pod waits to stop
+  {{- end }}
   {{- if and (eq $e.type "NodePort") (not $e.domain) }}
   externalTrafficPolicy: Local # a broker's certificate is valid only for the address of its own node
   {{- end }}

@@ -1,8 +1,5 @@
-{{- /*
-The job that unregisters removed brokers. It is not a post-upgrade hook: `helm upgrade --wait` runs those after the pods are ready, and a restarted pod
-is not ready while a registered broker is down. A job is immutable, so each revision and each change of values gives it a new name.
-*/}}
-{{- $id := list .Release.Revision .Chart.Version .Values | toJson | sha256sum | trunc 8 }}
+{{- /* The job that unregisters removed brokers. It is not a post-upgrade hook, because `helm upgrade --wait` runs those only if all pods are ready. */}}
+{{- $id := include "kvorum.jobID" . }}
 apiVersion: batch/v1
 kind: Job
 metadata:

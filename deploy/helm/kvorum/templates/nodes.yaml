@@ -1,5 +1,6 @@
 {{- $v := .Values }}
 {{- $name := include "kvorum.name" . }}
+{{- $config := "/mnt/shared/config/server.properties" }}
 {{- range $component := uniq (list (include "kvorum.controllerComponent" .) "broker") }}
 {{- $broker := eq $component "broker" }}
 {{- $pool := ternary $v.brokers $v.controllers $broker }}
@@ -13,6 +14,7 @@ metadata:
   {{- include "kvorum.metadata" (list $ (print "-" $component)) | nindent 2 }}
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow # moving a broken pod may be its repair, and its preStop hook still waits if the cluster needs it
   selector:
     matchLabels: {{ toJson $selector }}
 ---
@@ -37,9 +39,8 @@ spec:
     spec:
       {{- include "kvorum.podCommon" (list $ $pool) | nindent 6 }}
       serviceAccountName: {{ $name }}
-      automountServiceAccountToken: false
-      # A broker's period covers the preStop hook and a controlled shutdown of up to 5 minutes.
-      terminationGracePeriodSeconds: {{ ternary 600 60 $broker }}
+      automountServiceAccountToken: true
+      terminationGracePeriodSeconds: {{ int (include "kvorum.safeStop" $ | fromJson).maxWaitSeconds }}
       {{- with $pool.affinity }}
       affinity: {{ toJson . }}
       {{- end }}
@@ -69,7 +70,7 @@ spec:
           args:
             - storage
             - format
-            - --config=/mnt/shared/config/server.properties
+            - --config={{ $config }}
             - --cluster-id=$(CLUSTER_ID)
             - --ignore-formatted
             {{- if $v.security.enabled }}
@@ -79,7 +80,7 @@ spec:
           {{- include "kvorum.nodeContainer" $arg | nindent 10 }}
       containers:
         - name: kvorum
-          args: [server]
+          args: [server, --config={{ $config }}]
           {{- include "kvorum.nodeContainer" $arg | nindent 10 }}
           ports:
             - {name: http, containerPort: 9404}
@@ -94,29 +95,25 @@ spec:
             - {name: controller, containerPort: 9093}
             - {name: raft, containerPort: 9094}
             {{- end }}
-          {{- if $broker }}
-          # A restart moves only leadership. Replicas move only in a scale-down (drain.yaml).
+          # The hook delays every voluntary stop until it is safe. The node then moves its leadership in a controlled shutdown.
           lifecycle:
             preStop:
-              exec: {command: [kvorum, cluster, maintenance, start, --as-node]}
-          {{- end }}
-          # A rolling restart continues with the next pod only after the cluster is healthy again.
+              exec: {command: [kvorum, kubernetes, await-safe-stop, --as-node={{ $config }}, --stop-list={{ $name }}-stops]}
+          {{- if $broker }}
           startupProbe:
-            {{- if $broker }}
-            exec: {command: [kvorum, cluster, maintenance, stop, --when-healthy, --as-node]}
-            {{- else }}
-            exec: {command: [kvorum, quorum, status, --as-node]}
-            {{- end }}
+            exec: {command: [kvorum, kubernetes, finish-start, --as-node={{ $config }}]}
             periodSeconds: 5
             timeoutSeconds: 60
-            failureThreshold: 1000000000 # effectively unlimited, because restarting this pod cannot fix other nodes
+            failureThreshold: 1000000000 # effectively unlimited, because a restart would not make the broker catch up sooner
+          {{- end }}
           livenessProbe:
             httpGet: {path: /health, port: http}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
           readinessProbe:
-            httpGet: {path: /ready, port: http}
+            httpGet: {path: /available, port: http}
             periodSeconds: 5
             timeoutSeconds: 5
       volumes:

@@ -3,7 +3,6 @@ kind: Service
 metadata:
   {{- include "kvorum.metadata" (list . "") | nindent 2 }}
 spec:
-  publishNotReadyAddresses: true # a broker that is waiting for another broker or has a full disk still serves requests
   selector:
     {{- include "kvorum.selector" . | nindent 4 }}
     app.kubernetes.io/component: broker

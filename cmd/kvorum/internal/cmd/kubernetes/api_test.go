@@ -57,8 +57,7 @@ func run(ctx context.Context, t *testing.T, args string) (string, error) {
 
 func TestAPIErrorsNameTheObjectAndTheCause(t *testing.T) {
 	pod, flag := serveAPI(t, map[string]string{"/api/v1/nodes/private": "forbidden", "/api/v1/nodes/cut": `{"metadata":`})
-	_, dir, _ := strings.Cut(strings.TrimSpace(flag), " ")
-	a := api{credentials: dir}
+	a := apiWith(flag)
 	for name, want := range map[string]string{
 		"private": "read Node private from the Kubernetes API: 403 Forbidden: the service account cannot get this resource",
 		"missing": "read Node missing from the Kubernetes API: not found",

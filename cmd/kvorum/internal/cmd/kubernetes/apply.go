@@ -175,15 +175,11 @@ func (f *applyFlags) rollout(ctx context.Context) (brokers int, inProgress bool,
 		if name == "" {
 			continue
 		}
-		var s struct {
-			Metadata struct{ Generation int }
-			Spec     struct{ Replicas int }
-			Status   struct{ ObservedGeneration, UpdatedReplicas, ReadyReplicas int }
+		s, err := f.api.statefulSet(ctx, name)
+		if err != nil {
+			return 0, false, err
 		}
-		if err := f.api.getNamespaced(ctx, "/apis/apps/v1", "statefulsets", name, &s); err != nil {
-			return 0, false, describe("StatefulSet", name, err)
-		}
-		brokers = s.Spec.Replicas
+		brokers = int(s.Spec.Replicas)
 		inProgress = inProgress || s.Status.ObservedGeneration < s.Metadata.Generation || min(s.Status.UpdatedReplicas, s.Status.ReadyReplicas) < s.Spec.Replicas
 	}
 	return brokers, inProgress, nil

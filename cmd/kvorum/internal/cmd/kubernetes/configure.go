@@ -88,8 +88,7 @@ func configureCommand() *cobra.Command {
 }
 
 func (f *configureFlags) run(cmd *cobra.Command, out *output.Printer) error {
-	_, suffix, _ := cli.CutLast(f.pod, "-")
-	ordinal, err := strconv.ParseInt(suffix, 10, 32)
+	id, err := nodeID(f.pod)
 	switch {
 	case err != nil:
 		return exit.UsageError(fmt.Sprintf("invalid --pod %q: the name of a StatefulSet pod ends with its ordinal, as in kvorum-broker-0", f.pod))
@@ -98,7 +97,7 @@ func (f *configureFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	case f.service == "" && (f.external.Host == "") != (f.external.Port == 0):
 		return exit.UsageError("without --service, specify both --external-host and --external-port, or neither")
 	}
-	p := &podConfig{ID: int32(ordinal), Controller: int32(ordinal) < f.controllers, Host: f.pod + "." + f.domain}
+	p := &podConfig{ID: id, Controller: id < f.controllers, Host: f.pod + "." + f.domain}
 	ctx, cancel := withMaxWait(cmd.Context(), f.maxWait)
 	defer cancel()
 	if err := retry(ctx, cmd, func() error { return f.discover(ctx, p) }); err != nil {

@@ -80,8 +80,8 @@ func (f *finishFlags) run(cmd *cobra.Command) error {
 	return f.out.PrintOr(cmd, "nothing to change", progress.actions, rows)
 }
 
-// step makes the changes that are possible now, and returns what the others are waiting for. It unregisters first, because restarted brokers are not
-// ready while a registered broker is down.
+// step makes the changes that are possible now, and returns what the others are waiting for. It unregisters first, because a remaining broker may
+// never start.
 func (f *finishFlags) step(ctx context.Context, c *admin.Cluster, p *finishProgress) error {
 	brokers, err := cluster.Brokers(ctx, c)
 	if err != nil {

@@ -18,12 +18,11 @@ import (
 // Command returns the `kvorum kubernetes` command.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "kubernetes", Short: "Configure and scale the pods of the Helm chart", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
-		Long: "Configure and scale the pods of the Helm chart. The chart runs these commands in its init\n" +
-			"containers and jobs. They read the Kubernetes API with the pod's service account, and never\n" +
-			"write to it.",
+		Use: "kubernetes", Short: "Configure, restart and scale the pods of the Helm chart", Args: cobra.NoArgs, RunE: cli.NeedSubcommand,
+		Long: "Configure, restart and scale the pods of the Helm chart. The chart runs these commands in its init\n" +
+			"containers, probes, hooks and jobs. They use the Kubernetes API with the pod's service account.",
 	}
-	cmd.AddCommand(configureCommand(), watchCACommand(), applyCommand(), drainCommand(), finishCommand())
+	cmd.AddCommand(configureCommand(), watchCACommand(), startCommand(), stopCommand(), drainCommand(), finishCommand(), rolloutCommand(), applyCommand())
 	return cmd
 }
 

@@ -1,0 +1,94 @@
+package kubernetes
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"kvorum/admin"
+	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
+	"kvorum/cmd/kvorum/internal/cli"
+	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/output"
+)
+
+// startFlags holds the flags of `kvorum kubernetes finish-start`.
+type startFlags struct {
+	node   localNode
+	dryRun bool
+	out    output.Printer
+}
+
+// started is the result of `finish-start`.
+type started struct {
+	Broker int32 `json:"broker"`
+	// Reordered is the number of partitions whose preferred leader the broker has become again.
+	Reordered int `json:"reordered"`
+}
+
+func startCommand() *cobra.Command {
+	var f startFlags
+	cmd := &cobra.Command{
+		Use: "finish-start", Short: "End the maintenance mode of the local broker when it has caught up", Args: cobra.NoArgs,
+		Long: "End the maintenance mode of the local broker. This is the startup probe of the chart's broker\n" +
+			"pods. The command exits with status 2 until the broker serves and has caught up. It does not wait\n" +
+			"for other brokers.\n\n" +
+			"It elects no leaders, because DNS caches may still have the pod's old address. The controller\n" +
+			"returns the broker's leadership within leader.imbalance.check.interval.seconds.",
+		Example: "  kvorum kubernetes finish-start --as-node --dry-run",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	f.node.addFlags(cmd)
+	cli.AddDryRun(cmd, &f.dryRun)
+	f.out.Add(cmd)
+	return cmd
+}
+
+func (f *startFlags) run(cmd *cobra.Command) error {
+	if err := f.node.load(cmd); err != nil {
+		return err
+	}
+	h, err := f.node.health(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if !h.Available {
+		return exit.UnhealthyError(fmt.Sprintf("broker %d is not available yet: %s", f.node.id(), strings.Join(h.Unavailable, "; ")))
+	}
+	result := started{Broker: f.node.id()}
+	err = f.node.brokers.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) (err error) {
+		result.Reordered, err = f.endMaintenance(ctx, c)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("end the maintenance mode of broker %d: %w", result.Broker, err)
+	}
+	return f.out.Print(cmd, result, [][]string{{"BROKER", "REORDERED"}, {strconv.Itoa(int(result.Broker)), strconv.Itoa(result.Reordered)}})
+}
+
+// endMaintenance undoes `kvorum cluster maintenance start`, which is the preStop hook of the pods of release 0.9.0. It leaves the replica order of a
+// broker that is not in maintenance mode unchanged. Such a broker also needs no controller, so that it can become ready during their outage.
+func (f *startFlags) endMaintenance(ctx context.Context, c *admin.Cluster) (reordered int, err error) {
+	m, err := reassign.PlanMaintenance(ctx, c, f.node.id(), false)
+	if err != nil {
+		return 0, err
+	}
+	if m.Preferred > 0 {
+		m.Reordered = nil
+	}
+	if f.dryRun {
+		return len(m.Reordered), nil
+	}
+	marked, err := balancing.New(c).ClearMaintenance(ctx, m.Broker)
+	switch {
+	case !marked && len(m.Reordered) == 0:
+		return 0, nil
+	case err != nil:
+		return 0, err
+	}
+	return len(m.Reordered), reassign.Reorder(ctx, c, m, func(int) {})
+}
