@@ -51,11 +51,9 @@
 //
 // # Safety
 //
-// These rules hold unless [Options.Force] is set.
-//
-// A partition is planned only if it has a live, in-sync leader. Replicas move only to live brokers that are neither draining nor cordoned. Each removed
-// replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. All arrivals on a broker must fit into
-// its fullest directory before any departure frees space.
+// A partition is planned only if it has a live, in-sync leader, unless [Options.Force] is set. Replicas move only to live brokers that are neither draining
+// nor cordoned. Each removed replica is replaced, so the ISR does not shrink, unless the caller asks for a lower replication factor. All arrivals on a broker
+// must fit into its fullest directory before any departure frees space.
 //
 // No move increases a partition's largest number of replicas in one rack, or reduces its number of racks, unless no other placement exists. A drain waits for
 // a broker in a better rack that is down, cordoned or full. A lost replica does not wait, and RackPlacement corrects its place later.

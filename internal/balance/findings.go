@@ -11,12 +11,21 @@ import (
 type findingList struct {
 	all []Finding
 	at  map[Finding]int // index in all, by a Finding that has only those three fields
+	// examples has the first partition of each finding in all.
+	examples []example
 }
 
-func (l *findingList) addPartition(kind FindingKind, goal Goal, broker int32, p *partition) {
+// example is a replica that stands for all replicas of a finding.
+type example struct {
+	partition *partition
+	replica   int
+}
+
+// addPartition counts a partition. The finding is about its i-th replica, or about an additional one if i is len(p.now).
+func (l *findingList) addPartition(kind FindingKind, goal Goal, broker int32, p *partition, i int) {
 	key := Finding{Kind: kind, Goal: goal, Broker: broker}
 	if _, ok := l.at[key]; !ok {
-		l.at[key] = len(l.all)
+		l.at[key], l.examples = len(l.all), append(l.examples, example{p, i})
 		l.all = append(l.all, Finding{Kind: kind, Goal: goal, Broker: broker, Topic: p.Topic, Partition: p.Index})
 	}
 	l.all[l.at[key]].Partitions++
@@ -32,7 +41,7 @@ func (s *state) findings() []Finding {
 		}
 	}
 	for i := range l.all {
-		l.all[i].Message = partitionMessage(l.all[i])
+		l.all[i].Message = partitionMessage(l.all[i], s.explain(l.all[i].Kind, l.examples[i]))
 	}
 	for _, b := range s.brokers {
 		l.all = append(l.all, s.checkBroker(b)...)
@@ -46,17 +55,20 @@ func (s *state) findings() []Finding {
 func (s *state) checkPartition(l *findingList, p *partition, leaving evacuation) {
 	for i, b := range p.now {
 		if why := leaving.causeFor(p, b); why != nil {
-			l.addPartition(s.obstacle(p, i), why.goal, b.ID, p)
+			l.addPartition(s.obstacle(p, i), why.goal, b.ID, p, i)
 		}
 	}
 	if s.ReplicationFactor > 0 && len(p.now) != s.ReplicationFactor && s.pursues(ReplicationFactor) {
-		l.addPartition(s.obstacle(p, len(p.now)), ReplicationFactor, -1, p)
+		l.addPartition(s.obstacle(p, len(p.now)), ReplicationFactor, -1, p, len(p.now))
 	}
 	if p.movable && len(s.racks) > 1 && s.pursues(RackPlacement) && p.mostCrowded() >= 0 {
-		l.addPartition(s.rackObstacle(p), RackPlacement, -1, p)
+		// The best possible spread, such as 2+2, deserves a finding only if the loss of one rack would take most replicas offline.
+		if kind := s.rackObstacle(p); kind != TooFewRacks || p.hasMajorityRack() {
+			l.addPartition(kind, RackPlacement, -1, p, p.mostCrowded())
+		}
 	}
 	if p.outsideLeaderRacks() && s.pursues(LeaderRacks) {
-		l.addPartition(TooFewRacks, LeaderRacks, -1, p)
+		l.addPartition(TooFewRacks, LeaderRacks, -1, p, 0)
 	}
 }
 
@@ -81,7 +93,7 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 // rackObstacle returns why replicas of p still share a rack.
 func (s *state) rackObstacle(p *partition) FindingKind {
 	if !s.isMisplaced(p) {
-		if s.spreadsBetter(p, s.stays) {
+		if s.spreadsBetter(p, (*broker).stays) {
 			return RackUnavailable
 		}
 		return TooFewRacks
@@ -94,7 +106,7 @@ func (s *state) rackObstacle(p *partition) FindingKind {
 	return Uneven
 }
 
-func partitionMessage(f Finding) string {
+func partitionMessage(f Finding, explanation string) string {
 	subject := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
 	if f.Partitions > 1 {
 		subject = fmt.Sprintf("%d partitions, such as %s,", f.Partitions, subject)
@@ -104,7 +116,7 @@ func partitionMessage(f Finding) string {
 	case f.Goal == LeaderRacks:
 		return subject + " cannot be led from the topic's leader racks: check that those racks have live brokers with disk space and in-sync replicas"
 	case f.Goal == RackPlacement && f.Kind == TooFewRacks:
-		problem = "cannot have each replica in a different rack"
+		problem = "cannot avoid having most replicas in one rack"
 	case f.Goal == RackPlacement:
 		problem = "cannot be spread evenly over the racks"
 	case f.Broker < 0:
@@ -112,7 +124,33 @@ func partitionMessage(f Finding) string {
 	default:
 		problem = fmt.Sprintf("cannot be moved off broker %d", f.Broker)
 	}
-	return strings.Join([]string{subject, problem, "because", obstacles[f.Kind]}, " ")
+	return strings.Join([]string{subject, problem, "because", explanation}, " ")
+}
+
+// maxNamedBrokers limits the length of a message.
+const maxNamedBrokers = 5
+
+// explain returns why a replica cannot be placed, and names the brokers that could receive it if they were available.
+func (s *state) explain(kind FindingKind, e example) string {
+	p := e.partition
+	var ids []string
+	for _, b := range s.brokers {
+		helps := kind == TooFewBrokers || kind == RackUnavailable && !s.hasEmptierRack(p, e.replica, p.peers(b.rack, e.replica), (*broker).stays)
+		if helps && b.stays() && !b.receives && !p.on(b) && len(ids) < maxNamedBrokers {
+			ids = append(ids, fmt.Sprint(b.ID))
+		}
+	}
+	names := "broker " + strings.Join(ids, ", ")
+	if len(ids) > 1 {
+		names = "brokers " + strings.Join(ids, ", ")
+	}
+	switch {
+	case len(ids) == 0:
+		return obstacles[kind]
+	case kind == TooFewBrokers:
+		return "no other broker can receive a replica: add a broker, or start, repair or uncordon " + names
+	}
+	return "the racks with fewer replicas have no available broker: start, repair, uncordon or decommission " + names
 }
 
 // obstacles explains why a partition cannot be placed, and what the operator can do.

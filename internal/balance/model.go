@@ -48,7 +48,8 @@ type Partition struct {
 	Replicas []int32 // the first is the preferred leader
 	ISR      []int32
 	Leader   int32 // -1 if there is none
-	// Failed lists the brokers whose replica is in a failed log directory and is not expected to return. It is replaced like a replica on a lost broker.
+	// Failed lists the brokers whose replica is not expected to return, for example because of a failed log directory. It is replaced like a replica on a
+	// lost broker.
 	Failed []int32
 	// Dirs has, for each replica, the index of its directory in Broker.Dirs, or Unknown. It may be nil, and is needed only for brokers with several
 	// directories.
@@ -96,7 +97,7 @@ type Options struct {
 	MinTraffic int64
 	// ReplicationFactor is the number of replicas that each partition should have; 0 keeps the current number.
 	ReplicationFactor int
-	// Force makes ReplicationFactor and Drain carry out an operator's request even if a partition has no leader, or a better rack is cordoned.
+	// Force makes ReplicationFactor and Drain carry out an operator's request even if a partition has no leader.
 	Force bool
 }
 
@@ -156,7 +157,7 @@ type FindingKind string
 
 // The kinds of finding.
 const (
-	TooFewRacks       FindingKind = "too-few-racks"       // a partition would need a broker in another rack
+	TooFewRacks       FindingKind = "too-few-racks"       // a partition has most replicas in one rack, or none in its leader racks
 	RackUnavailable   FindingKind = "rack-unavailable"    // the brokers that would spread a partition better cannot receive a replica now
 	TooFewBrokers     FindingKind = "too-few-brokers"     // every broker that could receive a replica already has one
 	NoDiskSpace       FindingKind = "no-disk-space"       // no suitable broker has enough disk space

@@ -45,7 +45,8 @@ func TestDecisionsForOnePartition(t *testing.T) {
 		{"shared rack moves the out-of-sync replica", []int32{1, 2}, 0, func(_ []balance.Broker, p *balance.Partition) { p.ISR, p.Leader = []int32{2}, 2 },
 			"rack-placement [3 2]"},
 		{"shared rack in an excluded topic", []int32{1, 2}, 0, func(_ []balance.Broker, p *balance.Partition) { p.Excluded = true }, ""},
-		{"more replicas than racks", []int32{1, 2, 3}, 0, nil, "rack-placement: too-few-racks"},
+		{"most replicas in one rack", []int32{1, 2, 3}, 0, nil, "rack-placement: too-few-racks"},
+		{"half of the replicas in each rack", []int32{1, 2, 3, 4}, 0, nil, ""},
 		{"lost broker", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[2].State = balance.Lost }, "replication-factor [1 4]"},
 		{"lost broker in an excluded topic", []int32{1, 3}, 0, func(b []balance.Broker, p *balance.Partition) { b[2].State, p.Excluded = balance.Lost, true },
 			"replication-factor [1 4]"},
@@ -123,9 +124,13 @@ func TestDecisionsForOnePartition(t *testing.T) {
 
 func TestForcedDrain(t *testing.T) {
 	c := onePartition(1, 3)
-	c.Brokers[0].Draining, c.Brokers[1].Cordoned, c.Partitions[0].Leader = true, true, -1
-	if got := summary(balance.Plan(c, balance.Options{Force: true})); got != "drain [4 3]" {
-		t.Errorf("got %q for an offline partition whose rack has no other broker", got)
+	c.Brokers[0].Draining, c.Partitions[0].Leader = true, -1
+	if got := summary(balance.Plan(c, balance.Options{Force: true})); got != "drain [2 3]" {
+		t.Errorf("got %q for an offline partition", got)
+	}
+	c.Brokers[1].Cordoned = true
+	if got := summary(balance.Plan(c, balance.Options{Force: true})); got != "drain: rack-unavailable" {
+		t.Errorf("got %q while the only other broker of the rack is cordoned", got)
 	}
 }
 

@@ -47,6 +47,12 @@ func (p *partition) mostCrowded() int {
 	return at
 }
 
+// hasMajorityRack reports whether one rack has several replicas of p, and more than all other racks together.
+func (p *partition) hasMajorityRack() bool {
+	i := p.mostCrowded()
+	return i >= 0 && 2*(p.ownPeers(i)+1) > len(p.now)
+}
+
 // hasEmptierRack reports whether an eligible broker without a replica of p is in a rack with fewer than limit replicas, apart from the i-th.
 func (s *state) hasEmptierRack(p *partition, i, limit int, eligible func(*broker) bool) bool {
 	for r := range s.racks {
@@ -71,14 +77,14 @@ func (s *state) isMisplaced(p *partition) bool {
 	return p.movable && s.spreadsBetter(p, func(b *broker) bool { return b.receives && p.mayEnter(b) })
 }
 
-// stays reports whether b can be expected to accept replicas, now or later. A forced plan takes a cordon as the operator's decision against the broker.
-func (s *state) stays(b *broker) bool { return !b.leaving && !(s.Force && b.Cordoned) }
+// stays reports whether b can be expected to accept replicas, now or later.
+func (b *broker) stays() bool { return !b.leaving }
 
 // mayVacateTo reports whether racks allow the i-th replica, which is lost or on a draining broker, to move to the best available broker. A drain does not
 // worsen the spread while a broker in a better rack is only down, cordoned or full. A lost replica never waits, because a replacement in any rack adds to
 // the availability. RackPlacement corrects its place later.
 func (s *state) mayVacateTo(p *partition, i int, to *broker) bool {
-	return p.isLost(p.now[i]) || p.keepsSpread(i, to) || !s.hasEmptierRack(p, i, p.peers(to.rack, i), s.stays)
+	return p.isLost(p.now[i]) || p.keepsSpread(i, to) || !s.hasEmptierRack(p, i, p.peers(to.rack, i), (*broker).stays)
 }
 
 // improveSpread moves a replica from the most crowded rack to an emptier one, and reports whether that was possible. It prefers a replica that is not in

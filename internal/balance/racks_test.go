@@ -2,6 +2,7 @@ package balance_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -58,7 +59,7 @@ func TestNoPlanCrowdsARack(t *testing.T) {
 		for _, m := range balance.Plan(c, o).Moves {
 			lost := append(selectIDs(c, isLost), c.Partitions[at[key{m.Topic, m.Partition}]].Failed...)
 			from, to := without(m.From, lost), without(m.To, lost)
-			candidates := selectIDs(c, func(b balance.Broker) bool { return !b.Draining && !isLost(b) && !(o.Force && b.Cordoned) })
+			candidates := selectIDs(c, func(b balance.Broker) bool { return !b.Draining && !isLost(b) })
 			if len(to) > len(from) || len(without(m.From, m.To)) > len(without(from, to)) {
 				candidates = selectIDs(c, func(b balance.Broker) bool { return receives(b) && len(b.Dirs) == 0 })
 			}
@@ -117,8 +118,8 @@ func TestTwoRacksKeepTwoReplicasEach(t *testing.T) {
 		for _, l := range r.After {
 			got = append(got, l.Replicas)
 		}
-		if !slices.Equal(got, want) || len(r.Findings) != 1 || r.Findings[0].Kind != balance.TooFewRacks {
-			t.Errorf("got replica counts %v and findings %+v, want %v and only that replicas share a rack", got, r.Findings, want)
+		if !slices.Equal(got, want) || len(r.Findings) > 0 {
+			t.Errorf("got replica counts %v and findings %+v, want %v and no findings", got, r.Findings, want)
 		}
 		c = execute(c, r.Moves)
 		for _, p := range c.Partitions {
@@ -127,5 +128,31 @@ func TestTwoRacksKeepTwoReplicasEach(t *testing.T) {
 			}
 		}
 		c.Brokers[5].Draining = true
+	}
+}
+
+// TestFindingsNameTheUnavailableBrokers has brokers 1 and 2 in one rack, and 3 and 4 in another.
+func TestFindingsNameTheUnavailableBrokers(t *testing.T) {
+	for want, c := range map[string]struct {
+		replicas, cordoned []int32
+		draining           int32
+	}{
+		"off broker 1 because the racks with fewer replicas have no available broker: start, repair, uncordon or decommission broker 2": {
+			[]int32{1, 3}, []int32{2}, 1,
+		},
+		"off broker 1 because no other broker can receive a replica: add a broker, or start, repair or uncordon broker 4": {[]int32{1, 2, 3}, []int32{4}, 1},
+		"over the racks because the racks with fewer replicas have no available broker: start, repair, uncordon or decommission brokers 3, 4": {
+			[]int32{1, 2}, []int32{3, 4}, 0,
+		},
+	} {
+		cluster := onePartition(c.replicas...)
+		for i := range cluster.Brokers {
+			b := &cluster.Brokers[i]
+			b.Cordoned, b.Draining = slices.Contains(c.cordoned, b.ID), b.ID == c.draining
+		}
+		found := balance.Plan(cluster, balance.Options{}).Findings
+		if !slices.ContainsFunc(found, func(f balance.Finding) bool { return strings.HasSuffix(f.Message, want) }) {
+			t.Errorf("got %+v, want a message that ends with %q", found, want)
+		}
 	}
 }
