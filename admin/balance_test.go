@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/balancing"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -37,5 +38,41 @@ func TestPlanBalanceHonorsTopicConfigs(t *testing.T) {
 	plan, err := c.PlanBalance(ctx, admin.Balance{Topics: []string{"excluded"}, Without: []int32{3}})
 	if err != nil || plan.Before[2].Replicas != 2 || plan.After[2].Replicas != 0 {
 		t.Errorf("draining an excluded topic: got %+v and error %v", plan, err)
+	}
+}
+
+// TestPlansKnowTheRacksOfFencedBrokers stops the empty broker 3, which is the only one that could take over from broker 2 in its rack.
+func TestPlansKnowTheRacksOfFencedBrokers(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var racks []kvorumtest.Option
+	for i, rack := range []string{"a", "b", "b", "a"} {
+		racks = append(racks, kvorumtest.PropertyOf(i+1, "broker.rack", rack))
+	}
+	brokers := kvorumtest.StartCluster(t, 4, racks...)
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{brokers.Bootstrap}, Timeout: 20 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	createOn(ctx, t, c, "orders", 1, 2)
+	brokers.Stop(3)
+
+	for name, plan := range map[string]func() (any, error){
+		"PlanBalance": func() (any, error) { return c.PlanBalance(ctx, admin.Balance{Without: []int32{2}}) },
+		"PlanDrain":   func() (any, error) { return balancing.PlanDrain(ctx, c, 2) },
+	} {
+		// The brokers learn a little later that broker 3 is fenced.
+		for got, err := plan(); err == nil || !strings.Contains(err.Error(), "decommission broker 3"); got, err = plan() {
+			if ctx.Err() != nil {
+				t.Fatalf("%s: got %+v and error %v, want an error that names broker 3", name, got, err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	}
+	plan, err := c.PlanBalance(ctx, admin.Balance{Without: []int32{2, 3}})
+	if err != nil || !slices.Contains(plan.Wanted["orders"][0], 4) {
+		t.Errorf("draining the whole rack: got %+v and error %v, want a replica on broker 4", plan, err)
 	}
 }

@@ -50,13 +50,13 @@ type BalancePlan struct {
 
 // PlanBalance proposes an even replica assignment that needs few reassignments, with the planner of the controller's balancer. It moves replicas from
 // the most loaded brokers to the least loaded ones, and then balances the preferred leaders by reordering replicas. The plan spreads each partition
-// as evenly over the racks as it can, and worsens the spread only if the brokers that remain and are not cordoned allow nothing else. Disk space limits the
-// plan only with AllGoals. Otherwise, a warning names each broker whose disk the plan would fill beyond 90%.
+// as evenly over the racks as it can. PlanBalance fails if a drain would worsen the spread only because a broker is down or cordoned, unless the options
+// exclude that broker too. Disk space limits the plan only with AllGoals. Otherwise, a warning names each broker whose disk the plan would fill beyond 90%.
 //
 // A topic with kvorum.balancer.exclude changes only to drain brokers and to apply Replicas. Preferred leaders follow kvorum.balancer.leader.racks. A
 // partition without a leader also changes only to drain brokers and to apply Replicas, and its reassignment waits until it has a leader again.
 //
-// A broker whose log directories are all cordoned receives no replicas. It keeps the replicas that it has, unless the options drain it.
+// A broker receives no replicas if one of its log directories is offline, or if all are cordoned. It keeps its replicas, unless the options drain it.
 func PlanBalance(ctx context.Context, cl connection.Cluster, o Balance) (*BalancePlan, error) {
 	c := conn.Of(cl)
 	if err := c.CheckTopics(ctx, o.Topics); err != nil {
@@ -74,10 +74,8 @@ func PlanBalance(ctx context.Context, cl connection.Cluster, o Balance) (*Balanc
 		return nil, err
 	}
 	model := clusterModel(ctx, c, m, o.Topics, nil)
-	if len(topicpart.Without(o.Onto, m.Brokers.NodeIDs())) > 0 { // Any other broker that is down ends up without replicas.
-		if err := addFencedBrokers(ctx, c, &model); err != nil {
-			return nil, err
-		}
+	if err := addFencedBrokers(ctx, c, &model); err != nil {
+		return nil, err
 	}
 	if err := addTopicConfigs(ctx, c, model.Partitions); err != nil {
 		return nil, err
@@ -110,7 +108,8 @@ func (o Balance) plan(model balance.Cluster) (*BalancePlan, error) {
 		}
 	}
 	result := balance.Plan(model, o.plannerOptions())
-	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}, Before: loads(result.Before), After: loads(result.After)}
+	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}}
+	plan.Before, plan.After = loads(result, brokers)
 	for _, f := range result.Findings {
 		if f.Goal == balance.ReplicationFactor || f.Goal == balance.Drain {
 			return nil, errors.New(f.Message)
@@ -185,19 +184,24 @@ func (o Balance) plannerOptions() balance.Options {
 
 // selectBrokers marks the brokers that must end up without replicas: a live one as draining, and any other as lost.
 func (o Balance) selectBrokers(model *balance.Cluster) error {
-	var live []int32
+	var live, down []int32
 	for _, b := range model.Brokers {
 		if b.State == balance.Live {
 			live = append(live, b.ID)
+		} else {
+			down = append(down, b.ID)
 		}
 	}
-	targets, err := o.targetBrokers(model.Partitions, live)
+	targets, err := o.targetBrokers(model.Partitions, live, down)
 	if err != nil {
 		return err
 	}
-	model.Brokers = slices.DeleteFunc(model.Brokers, func(b balance.Broker) bool { return b.State != balance.Live && !slices.Contains(targets, b.ID) })
+	excluded := func(id int32) bool {
+		return slices.Contains(o.Without, id) || len(o.Onto) > 0 && !slices.Contains(o.Onto, id)
+	}
+	model.Brokers = slices.DeleteFunc(model.Brokers, func(b balance.Broker) bool { return b.State != balance.Live && excluded(b.ID) })
 	for i, b := range model.Brokers {
-		model.Brokers[i].Draining = !slices.Contains(targets, b.ID)
+		model.Brokers[i].Draining = excluded(b.ID)
 	}
 	known := slices.Concat(live, targets)
 	for _, p := range model.Partitions {
@@ -221,7 +225,8 @@ func (o Balance) checkPartitions(model balance.Cluster) error {
 	}
 	for _, p := range model.Partitions {
 		if closed := topicpart.Without(cordoned, p.Replicas); len(closed) > 0 && targets-len(closed) < cmp.Or(max(o.Replicas, 0), len(p.Replicas)) {
-			return fmt.Errorf("too few brokers are available for %s-%d: %w", p.Topic, p.Index, cordonedError(closed))
+			return fmt.Errorf("too few brokers are available for %s-%d, because log directories of broker %s are cordoned or offline: "+
+				"add a broker, delete the cordoned.log.dirs config, or repair the disk", p.Topic, p.Index, topicpart.IDList(closed))
 		}
 		if o.Bytes && p.Bytes < 0 {
 			return fmt.Errorf("the size of %s-%d is unknown because none of its brokers (%s) reported it: start those brokers, or balance by replica count",
@@ -231,15 +236,22 @@ func (o Balance) checkPartitions(model balance.Cluster) error {
 	return nil
 }
 
-func loads(all []balance.Load) (out []Load) {
-	for _, l := range all {
-		out = append(out, Load{Broker: l.Broker, Replicas: l.Replicas, First: l.Leaders, Bytes: l.Bytes})
+// loads omits the empty brokers that are down, which are in the model only because of their racks.
+func loads(result balance.Result, brokers []balance.Broker) (before, after []Load) {
+	convert := func(l balance.Load) Load {
+		return Load{Broker: l.Broker, Replicas: l.Replicas, First: l.Leaders, Bytes: l.Bytes}
 	}
-	return out
+	for i, l := range result.Before {
+		if l.Replicas == 0 && slices.ContainsFunc(brokers, func(b balance.Broker) bool { return b.ID == l.Broker && b.State == balance.Down }) {
+			continue
+		}
+		before, after = append(before, convert(l)), append(after, convert(result.After[i]))
+	}
+	return before, after
 }
 
 // targetBrokers returns the sorted IDs of the brokers that receive the replicas.
-func (o Balance) targetBrokers(all []balance.Partition, live []int32) ([]int32, error) {
+func (o Balance) targetBrokers(all []balance.Partition, live, down []int32) ([]int32, error) {
 	brokers := slices.Clone(o.Onto)
 	if len(brokers) == 0 {
 		missing := []int32{}
@@ -255,7 +267,7 @@ func (o Balance) targetBrokers(all []balance.Partition, live []int32) ([]int32, 
 	unknown := func(b int32) bool {
 		return !slices.Contains(live, b) && !slices.ContainsFunc(all, func(p balance.Partition) bool { return slices.Contains(p.Replicas, b) })
 	}
-	if i := slices.IndexFunc(o.Without, unknown); i >= 0 {
+	if i := slices.IndexFunc(o.Without, func(b int32) bool { return unknown(b) && !slices.Contains(down, b) }); i >= 0 {
 		return nil, advice.Errorf(advice.ListBrokers, "cannot drain broker %d: it is not a live broker and has no replicas", o.Without[i])
 	}
 	brokers = topicpart.Without(brokers, o.Without)

@@ -74,6 +74,8 @@ func addLogDirs(model balance.Cluster, dirs [][]kmsg.DescribeLogDirsResponseDir)
 		b.Cordoned = allCordoned(dirs[i])
 		for _, d := range dirs[i] {
 			if d.ErrorCode != 0 {
+				// The broker could get a partition that is still on the failed disk, and would fail to start with both copies once that disk returns.
+				b.Cordoned = true
 				continue
 			}
 			for _, t := range d.Topics {

@@ -2,8 +2,10 @@ package reassign
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
 	"kvorum/admin/internal/topicpart"
@@ -77,4 +79,33 @@ func TestDrainKeepsTheSpread(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestBalanceWaitsForAnUnavailableRack drains broker 4 of a partition that has two replicas in each rack. Only broker 6 can keep that spread.
+func TestBalanceWaitsForAnUnavailableRack(t *testing.T) {
+	healthy, offline := kmsg.DescribeLogDirsResponseDir{Dir: "/data"}, kmsg.DescribeLogDirsResponseDir{Dir: "/failed", ErrorCode: 56}
+	for name, disable := range map[string]func(balance.Cluster){
+		"down":     func(c balance.Cluster) { c.Brokers[5].State = balance.Down },
+		"cordoned": func(c balance.Cluster) { c.Brokers[5].Cordoned = true },
+		"partly offline": func(c balance.Cluster) {
+			addLogDirs(c, [][]kmsg.DescribeLogDirsResponseDir{5: {healthy, offline}})
+		},
+	} {
+		plan := func(o Balance) (*BalancePlan, error) {
+			model := modelOf(6, []int32{1, 2, 4, 5})
+			for i := range model.Brokers {
+				model.Brokers[i].Rack = []string{"a", "b"}[i/3]
+			}
+			disable(model)
+			return o.plan(model)
+		}
+		if got, err := plan(Balance{Without: []int32{4}}); err == nil || !strings.Contains(err.Error(), "decommission broker 6") {
+			t.Errorf("broker 6 is %s: got %+v and error %v, want an error that names the broker", name, got, err)
+		}
+		for _, o := range []Balance{{Without: []int32{4, 6}}, {Onto: []int32{1, 2, 3, 5}}} {
+			if got, err := plan(o); err != nil || !slices.Contains(got.Wanted["t"][0], 3) {
+				t.Errorf("broker 6 is %s and %+v excludes it: got %+v and error %v, want a replica on broker 3", name, o, got, err)
+			}
+		}
+	}
 }
