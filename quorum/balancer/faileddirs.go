@@ -63,13 +63,15 @@ func (b *Balancer) lostWithDir(part *image.Partition, id kafka.BrokerID) bool {
 	return b.assessment.deadlines[id].passed && inFailedDir(b.in.Image, part, id)
 }
 
-// failedReplicas returns the brokers whose replica counts as lost with its log directory. It also counts the replicas in failed directories in e.
+// failedReplicas returns the brokers whose replica counts as lost although the planner does not see the broker as lost: the replica's log directory has
+// failed, or the lost broker is being decommissioned. It also counts the replicas in failed directories in e.
 func (t *Task) failedReplicas(part *image.Partition, e *evaluation) (lost []int32) {
 	for _, id := range part.Replicas {
-		if !inFailedDir(t.Image, part, id) {
-			continue
+		failed := inFailedDir(t.Image, part, id)
+		if failed {
+			e.failed[id]++
 		}
-		if e.failed[id]++; t.planning.deadlines[id].passed {
+		if failed && t.planning.deadlines[id].passed || t.stored.isDraining(id) && stateOf(t.planning.states, id) == api.BrokerLost {
 			lost = append(lost, int32(id))
 		}
 	}
