@@ -36,7 +36,7 @@ func (f *raftFiles) check(id kafka.NodeID) check {
 			Kind:    problem.RaftCertificateUntrusted,
 			Summary: fmt.Sprintf("the Raft certificate of controller %d is not signed by a CA in kvorum.raft.tls.ca.file", id),
 			Impact:  "the controller has rejected the changed files and uses the previous ones, but cannot rejoin the quorum if it restarts",
-			Remedy:  "append the certificate's CA to that file on every controller before you restart any of them, and check that both are valid now",
+			Remedy:  "append the certificate's CA to that file on every controller before you restart any of them, and check that the CA has not expired",
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 )
 
 // OwnCertificateError means that changed stores would make nodes reject each other, because the truststore no longer accepts the node's own certificate.
@@ -15,7 +16,7 @@ func (e *OwnCertificateError) Error() string {
 		"); add a new CA before you replace the certificate, and remove the old CA afterward"
 }
 
-// Temporary reports that the same files can become acceptable, when a certificate in them becomes valid or the previous certificate expires.
+// Temporary reports that the same files can become acceptable, when a CA in them becomes valid or the previous certificate expires.
 func (*OwnCertificateError) Temporary() bool { return true }
 
 // CheckOwnCertificate returns an [*OwnCertificateError] if previous trusts its own certificates and next does not. Nodes normally have the same CAs, so
@@ -26,10 +27,11 @@ func CheckOwnCertificate(previous, next *tls.Config) error {
 	if previous == nil || next == nil || verifyOwn(previous) != nil {
 		return nil
 	}
-	if err := verifyOwn(next); err != nil {
-		return &OwnCertificateError{err}
+	err := verifyOwn(next)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); err == nil || ok && invalid.Reason == x509.Expired && !invalid.Cert.IsCA {
+		return nil // The truststore is not the cause, and the expiry checks report the certificate's dates.
 	}
-	return nil
+	return &OwnCertificateError{err}
 }
 
 // verifyOwn verifies the presented certificates against the trusted CAs, which are the system's if c has none.
