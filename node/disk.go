@@ -50,11 +50,8 @@ func closeTimeout(node *config.Node) time.Duration {
 	return 10 * time.Second
 }
 
-// shutdownLimit is twice the time that a controlled shutdown may take. A pod's grace period is too long to end a node that hangs.
-const shutdownLimit = 10 * time.Minute
-
-// runUnlessStalled calls run while it monitors the disk. If ctx is canceled while writes are blocked on a full disk, or if run outlasts shutdownLimit, it
-// returns without waiting for run so that the process can exit. That is as safe as a kill, because all acknowledged writes are on disk.
+// runUnlessStalled calls run while it monitors the disk. If ctx is canceled while writes are blocked on a full disk, it returns without waiting for
+// run so that the process can exit. That is as safe as a kill, because all acknowledged writes are on disk.
 func runUnlessStalled(ctx context.Context, disk *diskspace.Disk, timeout time.Duration, run func(context.Context) error) error {
 	watch, stop := context.WithCancel(context.WithoutCancel(ctx))
 	watched := make(chan struct{})
@@ -73,12 +70,10 @@ func runUnlessStalled(ctx context.Context, disk *diskspace.Disk, timeout time.Du
 		return err
 	case <-ctx.Done():
 	}
-	for limit := time.After(shutdownLimit); ; {
+	for {
 		select {
 		case err := <-ended:
 			return err
-		case <-limit:
-			return fmt.Errorf("the node did not shut down within %v, and exits without closing its files; it recovers them at its next start", shutdownLimit)
 		case <-time.After(timeout):
 		}
 		if s := disk.Refresh(); s.Stalled {

@@ -1,13 +1,10 @@
 package node
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"kvorum/config"
 	"kvorum/internal/diskspace"
@@ -49,22 +46,4 @@ func TestStartupReclaimsDiskSpace(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestAShutdownThatHangsEndsTheProcess(t *testing.T) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		disk, err := diskspace.Open(dir, diskspace.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		hung, began := make(chan error), time.Now()
-		defer close(hung)
-		err = runUnlessStalled(ctx, disk, time.Second, func(context.Context) error { return <-hung })
-		if err == nil || time.Since(began) != shutdownLimit {
-			t.Errorf("got %v after %v, want an error after %v", err, time.Since(began), shutdownLimit)
-		}
-	})
 }

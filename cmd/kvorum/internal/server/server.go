@@ -79,7 +79,10 @@ func (f *serverFlags) run(ctx context.Context, logger *slog.Logger) error {
 	if err := formatOnFirstStart(&s, logger); err != nil {
 		return withDirectoryHint(&s, err)
 	}
-	return s.Node.Resolver.RedactError(withDirectoryHint(&s, node.Run(ctx, s.Node, node.Options{
-		Logger: logger, LogFailure: f.logs.failure, Ready: func(s node.Serving) { logServing(logger, s) }, Console: NewConsole,
-	})))
+	err = limitShutdown(ctx, func() error {
+		return node.Run(ctx, s.Node, node.Options{
+			Logger: logger, LogFailure: f.logs.failure, Ready: func(s node.Serving) { logServing(logger, s) }, Console: NewConsole,
+		})
+	})
+	return s.Node.Resolver.RedactError(withDirectoryHint(&s, err))
 }
