@@ -290,11 +290,13 @@ func occupied(state []drained) (ids []int32) {
 
 // plan returns the reassignments that empty the brokers.
 func (d *drain) plan(ctx context.Context, state []drained) ([]reassign.Move, error) {
-	ids := occupied(state)
-	if len(ids) == 0 {
+	if len(occupied(state)) == 0 {
 		return nil, nil
 	}
-	ids = slices.Compact(slices.Sorted(slices.Values(append(ids, d.running...)))) // An empty broker that leaves must not receive replicas.
+	var ids []int32
+	for _, b := range state { // An empty broker that leaves must neither receive replicas nor be awaited.
+		ids = append(ids, b.Broker)
+	}
 	plan, err := reassign.PlanBalance(ctx, d.cluster, reassign.Balance{Without: ids})
 	if errors.As(err, new(*reassign.TooFewBrokersError)) {
 		return nil, permanentError{err}
