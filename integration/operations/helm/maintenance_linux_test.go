@@ -44,9 +44,10 @@ func TestDeadNode(t *testing.T) {
 	load.Verify()
 }
 
-// customImage builds the image custom:1 as the manual's Dockerfile does, with busybox as the base. It omits /etc/kafka, which the chart does not need.
+// customImage builds the image custom:1 as the manual's Dockerfile does, with busybox as the base.
 const customImage = `mkdir image && cd image && for program in busybox kvorum; do path=$(command -v $program) && install -D $path root/usr/bin/$program &&
-	for library in $(ldd $path 2> /dev/null | grep -o '/[^ ]*'); do install -D $library root$library; done; done && tar -C root -cf layer.tar . &&
+	for library in $(ldd $path 2> /dev/null | grep -o '/[^ ]*'); do install -D $library root$library; done; done &&
+	install -D /dev/null root/etc/kafka/docker/server.properties && tar -C root -cf layer.tar . &&
 	echo '{"architecture": "'$(dpkg --print-architecture)'", "os": "linux", "config": {"Env": ["PATH=/usr/bin"], "Entrypoint": ["/usr/bin/kvorum"]},
 		"rootfs": {"type": "layers", "diff_ids": ["sha256:'$(openssl sha256 -r layer.tar | cut -c 1-64)'"]}}' > config.json &&
 	echo '[{"Config": "config.json", "RepoTags": ["custom:1"], "Layers": ["layer.tar"]}]' > manifest.json && tar -cf ../custom.tar *.json layer.tar`

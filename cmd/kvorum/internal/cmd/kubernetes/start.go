@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -77,18 +78,19 @@ func (f *startFlags) endMaintenance(ctx context.Context, c *admin.Cluster) (reor
 	if err != nil {
 		return 0, err
 	}
-	if m.Preferred > 0 {
-		m.Reordered = nil
-	}
-	if f.dryRun {
+	client, demoted := balancing.New(c), m.Preferred == 0 && len(m.Reordered) > 0
+	status, err := client.Status(ctx, 1)
+	switch {
+	case err != nil && demoted && !errors.Is(err, balancing.ErrUnsupported):
+		return 0, err
+	case err != nil || !balancing.Marked(status, m.Broker):
+		return 0, nil
+	case f.dryRun:
 		return len(m.Reordered), nil
 	}
-	marked, err := balancing.New(c).ClearMaintenance(ctx, m.Broker)
-	switch {
-	case !marked && len(m.Reordered) == 0:
-		return 0, nil
-	case err != nil:
+	if err := reassign.Reorder(ctx, c, m, func(int) {}); err != nil {
 		return 0, err
 	}
-	return len(m.Reordered), reassign.Reorder(ctx, c, m, func(int) {})
+	_, err = client.ClearMaintenance(ctx, m.Broker)
+	return len(m.Reordered), err
 }

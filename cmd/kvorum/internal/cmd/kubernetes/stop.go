@@ -127,6 +127,8 @@ func (f *stopFlags) access(err error) safestop.Access {
 	switch isDenied := errors.As(err, &denied); {
 	case err == nil:
 		return safestop.Granted
+	case errors.Is(err, errConflict):
+		return safestop.Outdated
 	case isDenied && denied.status == http.StatusUnauthorized && !f.api.tokenExpired():
 		return safestop.Revoked
 	case isDenied || errors.Is(err, errNotFound) || errors.As(err, new(permanentError)):

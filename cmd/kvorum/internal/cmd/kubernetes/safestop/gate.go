@@ -5,7 +5,7 @@ import "time"
 const (
 	// DegradedWait is how long a stop waits for a degraded cluster or the Kubernetes API to recover. It covers an election or the restart of another pod.
 	DegradedWait = 2 * time.Minute
-	// RevokedWait is how long the API server must reject the pod's token before the pod counts as removed.
+	// RevokedWait replaces DegradedWait if the API server also rejects the pod's token, as after an uninstallation.
 	RevokedWait = 10 * time.Second
 	// shutdownTime is the part of a pod's grace period that is reserved for a clean shutdown.
 	shutdownTime = time.Minute
@@ -17,25 +17,35 @@ type Access int
 const (
 	// Granted means that the pod has read the list, and has recorded its entry.
 	Granted Access = iota
+	// Outdated means that another pod has changed the list during the check.
+	Outdated
 	// Failing is an error that may be brief, so the pod cannot rule out that another pod stops.
 	Failing
 	// Absent means that the list or the permission to use it does not exist, as after a rollback to release 0.9.0.
 	Absent
-	// Revoked means that the API server rejects a token that has not expired, because the pod or its service account has been deleted.
+	// Revoked means that the API server rejects a token that has not expired, usually because the pod or its service account has been deleted.
 	Revoked
 )
 
 // Gate turns the successive observations of one pod into the decision to stop.
-type Gate struct{ degraded, failing, revoked streak }
+type Gate struct {
+	risk                       Risk
+	degraded, failing, revoked streak
+}
 
 // Clears reports whether the state of the cluster allows the stop, given the latest verdict.
 func (g *Gate) Clears(now time.Time, v Verdict) bool {
+	g.risk = v.Risk
 	return g.degraded.lasts(now, v.Risk == Degraded, DegradedWait) || v.Risk == Safe
 }
 
 // Allows reports whether the pod may stop. cleared is the latest result of Clears.
 func (g *Gate) Allows(now time.Time, cleared bool, a Access) bool {
-	removed, unreachable := g.revoked.lasts(now, a == Revoked, RevokedWait), g.failing.lasts(now, a == Failing, DegradedWait)
+	wait := RevokedWait
+	if g.risk == Unsafe { // A brief fault of the API server also rejects tokens.
+		wait = DegradedWait
+	}
+	removed, unreachable := g.revoked.lasts(now, a == Revoked, wait), g.failing.lasts(now, a == Failing, DegradedWait)
 	return removed || cleared && (a == Granted || a == Absent || unreachable)
 }
 

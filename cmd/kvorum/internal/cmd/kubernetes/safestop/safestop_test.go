@@ -78,11 +78,21 @@ func TestOnlyALastingAPIFailureBypassesTheStopList(t *testing.T) {
 		allows  bool
 	}{
 		{0, true, Granted, true}, {0, false, Granted, false}, {0, true, Absent, true}, {0, false, Absent, false},
-		{0, true, Failing, false}, {DegradedWait, false, Failing, false}, {0, true, Failing, true}, {0, false, Granted, false}, {0, true, Failing, false},
+		{0, true, Failing, false}, {DegradedWait, false, Failing, false}, {0, true, Failing, true}, {0, true, Outdated, false}, {0, true, Failing, false},
 		{0, false, Revoked, false}, {RevokedWait, false, Revoked, true},
 	} {
 		if now = now.Add(step.after); g.Allows(now, step.cleared, step.access) != step.allows {
 			t.Errorf("step %d: %+v", i, step)
+		}
+	}
+}
+
+func TestABrieflyRejectedTokenAllowsNoUnsafeStop(t *testing.T) {
+	var g Gate
+	for _, after := range []time.Duration{0, RevokedWait, DegradedWait} {
+		now := time.Unix(1, 0).Add(after)
+		if got := g.Allows(now, g.Clears(now, Verdict{Risk: Unsafe}), Revoked); got != (after == DegradedWait) {
+			t.Errorf("after %v, the pod may stop: %t", after, got)
 		}
 	}
 }
