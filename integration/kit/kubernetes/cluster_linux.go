@@ -50,9 +50,7 @@ func Start(t testing.TB, dnsTTL time.Duration) *Cluster {
 // start starts a cluster without a kvorum image.
 func start(t testing.TB, dnsTTL time.Duration) *Cluster {
 	t.Helper()
-	testtier.Peers(t)
-	_, err := script(t.Context(), "check")
-	testtier.Needs(t, "a machine that can run Kubernetes", err)
+	requireMachine(t)
 	dir, err := os.MkdirTemp("", "kubernetes-") // The script deletes it. A path from t.TempDir is too long for Unix sockets.
 	if err == nil {
 		dir, err = filepath.EvalSymlinks(dir)
@@ -90,6 +88,13 @@ func start(t testing.TB, dnsTTL time.Duration) *Cluster {
 	}
 	t.Cleanup(c.diagnose)
 	return c
+}
+
+func requireMachine(t testing.TB) {
+	t.Helper()
+	testtier.Peers(t)
+	_, err := script(t.Context(), "check")
+	testtier.Needs(t, "a machine that can run Kubernetes", err)
 }
 
 func (c *Cluster) ready() bool {

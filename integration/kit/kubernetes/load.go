@@ -60,8 +60,12 @@ func (s Span) Unwritable() int {
 
 // String returns a summary for the log of the test.
 func (s Span) String() string {
-	return fmt.Sprintf("%d writes acknowledged, %d failed, longest stall %v, error responses %v",
+	text := fmt.Sprintf("%d writes acknowledged, %d failed, longest stall %v, error responses %v",
 		s.Acknowledged, len(s.Failed), s.LongestStall.Round(time.Millisecond), s.Rejections)
+	if len(s.Failed) > 0 {
+		text += fmt.Sprintf(", first failure: %v", s.Failed[0])
+	}
+	return text
 }
 
 // StartLoad starts a load with the options that connect a client, and waits until each partition has acknowledged a record. The test must call Verify.
