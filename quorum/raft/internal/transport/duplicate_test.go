@@ -36,3 +36,37 @@ func TestPeerProcesses(t *testing.T) {
 		}
 	}
 }
+
+// A check during a pause of a replica must not hide the messages that the replica later sends on the same connection.
+func TestInContactFindsAReplicaThatHasResumed(t *testing.T) {
+	leader := newTransport(1, nil, "")
+	old, received := routeTo(t, leader)
+	old.checkDelivers(t, received, 1)
+	successor := newTransport(2, nil, leader.listener.Addr().String())
+	successor.cfg.Self.Instance++
+	inContact := func() bool {
+		running, err := successor.InContact(t.Context(), leader.cfg.Self, old.t.cfg.Self)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return running
+	}
+	leader.processes.mu.Lock()
+	leader.processes.all[old.t.id].lastContact.set(time.Now().Add(-processTTL))
+	leader.processes.mu.Unlock()
+	if inContact() {
+		t.Fatal("a silent replica is in contact")
+	}
+	for open := 2; open > 1; time.Sleep(time.Millisecond) { // The leader must be done with the connection of the check.
+		leader.mu.Lock()
+		open = len(leader.conns)
+		leader.mu.Unlock()
+	}
+	for term := uint64(2); !inContact(); term++ { // On a busy machine, a message can be older than processTTL when the check arrives.
+		if term > 20 {
+			t.Fatal("a replica that sends messages is not in contact")
+		}
+		old.sendVote(t, term)
+		<-received
+	}
+}

@@ -139,13 +139,10 @@ func (t *Transport) serve(raw net.Conn) error {
 	if h.purpose == purposeExchange {
 		return t.serveExchange(conn)
 	}
-	address, bootID := decodeHelloText(h.text)
-	if address != "" {
+	if address, _ := decodeHelloText(h.text); address != "" {
 		t.cfg.Addresses.SetAdvertised(h.senderNode, address)
 	}
-	is := t.processes.enter(h.sender, bootID)
-	defer t.processes.leave(h.sender, is)
-	return t.serveRaft(conn, h, &is.lastContact)
+	return t.serveRaft(conn, h)
 }
 
 // acceptHello reads the dialer's hello and responds. A hello for a different replica or cluster is rejected with a reason, so that the reason appears
@@ -239,7 +236,7 @@ func (t *Transport) serveExchange(conn net.Conn) error {
 const keptFrame = 1 << 20
 
 // serveRaft receives a replica's frames and records the time of each.
-func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *contactTime) error {
+func (t *Transport) serveRaft(conn net.Conn, h hello) error {
 	if !t.open.Load() {
 		return nil // this controller started shutting down after the handshake
 	}
@@ -249,6 +246,12 @@ func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *contactTime) 
 	}
 	in := bufio.NewReader(idleTimeoutReader{conn, idleTimeout}) // buffered so that a heartbeat takes one system call
 	var buf []byte
+	var process *peerProcess
+	defer func() {
+		if process != nil {
+			t.processes.leave(h.sender, process)
+		}
+	}()
 	for {
 		frame, err := readFrame(in, buf, limit)
 		if err != nil {
@@ -260,7 +263,10 @@ func (t *Transport) serveRaft(conn net.Conn, h hello, lastContact *contactTime) 
 			}
 			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}
-		lastContact.set(time.Now())
+		if process == nil { // A probe sends no frame, and must not displace the process that is connected.
+			process = t.processes.enter(h.sender, bootIDOf(h))
+		}
+		process.lastContact.set(time.Now())
 		if err := t.receive(h.sender, h.purpose, frame); err != nil {
 			return fmt.Errorf("%s from node %d: %w", h.purpose, h.senderNode, err)
 		}
