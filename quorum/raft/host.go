@@ -36,8 +36,8 @@ const (
 	// workers is the number of goroutines in each of dragonboat's pools. There is only one shard, so only one of them does work. The number is recorded
 	// in the directory and cannot change.
 	workers = 2
-	// witnessWait is how long a single controller listens before it forms a quorum. If it has lost its disk after its quorum has grown, the other
-	// controllers dial it several times in this period.
+	// witnessWait is how long an empty controller listens before it forms a quorum. If the initial controllers have lost their disks after the quorum
+	// has grown, the other controllers dial them several times in this period.
 	witnessWait = time.Second
 )
 
@@ -227,7 +227,7 @@ func (h *Host) checkFiles() error {
 // bootstrap agrees on the initial membership and persists it.
 func (h *Host) bootstrap(ctx context.Context) error {
 	b := h.boot.Load()
-	if len(h.cfg.Peers) == 1 && h.cfg.TLS != nil && h.origin() == (membership.Origin{}) { // Without TLS, no other machine can have joined.
+	if h.cfg.TLS != nil && h.origin() == (membership.Origin{}) { // Without TLS, no other machine can have joined.
 		clock.Sleep(ctx, witnessWait)
 	}
 	file, err := b.Run(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -283,5 +284,25 @@ func TestEmptyFirstControllerFindsTheControllersThatJoinedLater(t *testing.T) {
 	exists, ok := errors.AsType[*QuorumExistsError](h.bootstrap(t.Context()))
 	if !ok || len(exists.Peers) != 1 {
 		t.Fatalf("got %+v, want the address of another controller", exists)
+	}
+}
+
+// Initial controllers that start together on empty disks must give the controllers that joined later the time to contact them.
+func TestEmptyControllersListenBeforeTheyFormAQuorum(t *testing.T) {
+	t.Parallel()
+	c, ca := newCluster(t, 3), testcert.New(t, "controllers")
+	for _, n := range c.nodes {
+		n.cfg.TLS = mutualTLS(t, ca)
+	}
+	var starting sync.WaitGroup
+	defer starting.Wait()
+	began := time.Now()
+	starting.Go(c.start)
+	until(t, "the quorum forms", func() bool {
+		h := c.nodes[0].starting.Load()
+		return h != nil && h.members.Load() != nil
+	})
+	if waited := time.Since(began); waited < witnessWait {
+		t.Errorf("the quorum formed after %v, want at least %v", waited, witnessWait)
 	}
 }
