@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -236,8 +237,15 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 		}
 		by.DirectoryID = e.Self.DirectoryID
 	}
+	contacted := e
 	e, err = h.requestObserveAtLeader(ctx, peer, by)
-	switch {
+	// The leader validates a replacement itself, so an empty voter does not depend on the text of the response, which differs before 0.9.0. The
+	// first release has no observers, and closes the connection.
+	switch replaces := r.Empty && r.WasVoter; {
+	case replaces && err == nil:
+		return h.requestReplacement(ctx, e)
+	case replaces && errors.Is(err, io.EOF):
+		return h.requestReplacement(ctx, contacted)
 	case err != nil:
 		return e, err
 	case e.Settled && e.Why == "" && !r.WasVoter:

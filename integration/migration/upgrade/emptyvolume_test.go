@@ -1,7 +1,9 @@
 package upgrade
 
 import (
+	"context"
 	"testing"
+	"time"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
@@ -32,4 +34,27 @@ func TestEmptyVolumeRejoinsAnOlderQuorum(t *testing.T) {
 	d.Nodes[1].Stop(t)
 	d.Must(ctx, "kvorum topic create needs-the-new-voter --replicas 2")
 	d.Await(ctx, "kvorum topic consume earlier -o :end -f '<%v>'", "<1><2><3>")
+}
+
+// TestReplaceControllerInAnOlderQuorum loses the disk of the first upgraded node while the other two run a release before 0.9.0.
+func TestReplaceControllerInAnOlderQuorum(t *testing.T) {
+	testtier.Soak(t)
+	t.Parallel()
+	for _, release := range []string{"9c5ee7c", "9e5e26f"} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 3, Binary: cluster.ReleaseBinary(t, release)})
+			q.Active(ctx, t)
+			lost := q.Nodes()[0]
+			lost.Kill()
+			cluster.RemoveInUse(t, lost.DataDir())
+			lost.Binary = cluster.Binary(t)
+			q.Deployment(t).Must(ctx, lost.Binary+" storage replace-controller -c "+lost.PropertiesFile())
+			cluster.StartReady(ctx, t, lost)
+			q.Controllers[1].Kill()
+			q.Active(ctx, t)
+		})
+	}
 }
