@@ -1,0 +1,22 @@
+package helm
+
+import (
+	"fmt"
+	"testing"
+
+	kube "kvorum/integration/kit/kubernetes"
+	"kvorum/internal/testtier"
+)
+
+// TestUnsecuredSingleNode installs the smallest cluster, and checks that its data survives an upgrade. Writes stall while the only broker restarts.
+func TestUnsecuredSingleNode(t *testing.T) {
+	testtier.Soak(t)
+	k := newKubernetes(t)
+	k.runNotes(k.sh(install + "--set brokers.replicas=1,controllers.replicas=1,replicationFactor=1,security.enabled=false,rack.enabled=false"))
+	k.pod("kvorum-broker-0").kvorum(fmt.Sprintf("topic create %s --partitions %d", kube.LoadTopic, kube.LoadPartitions))
+	load := kube.StartLoad(t, k.ClientOptions(&kube.Application{Bootstrap: bootstrapService})...)
+	load.NoWriteFails("the upgrade", func() {
+		k.restartsAll(func() { k.sh(upgrade + "--set console.enabled=false") })
+	})
+	load.Verify()
+}

@@ -1,0 +1,36 @@
+package helm
+
+import (
+	"testing"
+
+	"kvorum/internal/testtier"
+)
+
+// The last release, and its image.
+const (
+	releaseCommit = "741bd2d3"
+	releaseImage  = "kvorum:0.9.0"
+)
+
+// TestUpgradeFromReleaseAndRollback upgrades the chart and the image of the last release to this commit's, and rolls both back.
+func TestUpgradeFromReleaseAndRollback(t *testing.T) {
+	testtier.Soak(t)
+	inBothLayouts(t, func(k *kubernetes, l layout) {
+		k.sh("helm install kvorum " + k.LoadRelease(releaseCommit) + " --timeout 8m --wait --set mode=" + l.mode)
+		first := k.pod(l.first)
+		load := k.startLoad(first)
+		check := func(wantRelease bool) {
+			k.Helper()
+			if image := k.field("pod/"+l.first, ".spec.containers[0].image"); (image == releaseImage) != wantRelease {
+				k.Fatalf("the pods run %s, and the release is %s", image, releaseImage)
+			}
+			first.checkBrokers(l.brokers...)
+		}
+		check(true)
+		load.StaysWritable("the upgrade", func() { k.restartsAll(func() { k.sh(upgrade) }) })
+		check(false)
+		load.StaysWritable("the rollback", func() { k.restartsAll(func() { k.sh("helm rollback kvorum --timeout 8m") }) })
+		check(true)
+		load.Verify()
+	})
+}
