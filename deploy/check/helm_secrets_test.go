@@ -40,6 +40,7 @@ func TestMistakesInDeclarationsRenderWithoutPasswords(t *testing.T) {
 		`{users: {a: {password: hunter2}}}`:                         `users.a cannot have the field "password"`,
 		`{users: [{name: a, Pasword: hunter2}]}`:                    `users.0 cannot have the field "Pasword"`,
 		`{users: {a: hunter2}}`:                                     "users.a must be a map",
+		`{topics: {a: }}`:                                           "topics.a is null",
 		`{users: hunter2}`:                                          "users must be a map",
 		`{user: {a: {password: hunter2}}}`:                          `unknown section "user"`,
 		`{users: {a: {passwordSecret: hunter2}}}`:                   "users.a.passwordSecret must be",
@@ -58,9 +59,9 @@ func TestMistakesInDeclarationsRenderWithoutPasswords(t *testing.T) {
 }
 
 func TestDeclarationsReachTheJobWithoutRestartingNodes(t *testing.T) {
-	all := render(t, "kvorum", `apply: {declarations: {x-common: &c {partitions: 3}, acls: [], topics: {a: {<<: *c, configs: {retention.ms: 604800000000}}, b: },
+	all := render(t, "kvorum", `apply: {declarations: {x-common: &c {partitions: 3}, acls: [], topics: {a: {<<: *c, configs: {retention.ms: 604800000000}}, b: {}},
 		users: {billing: {passwordSecret: {name: s, key: k}}}}}`)
-	const want = "acls: []\ntopics:\n  a:\n    configs:\n      retention.ms: 604800000000\n    partitions: 3\n  b: null\nusers:\n  billing:\n    password: file:s/k\n"
+	const want = "acls: []\ntopics:\n  a:\n    configs:\n      retention.ms: 604800000000\n    partitions: 3\n  b: {}\nusers:\n  billing:\n    password: file:s/k\n"
 	for _, c := range only[*corev1.ConfigMap](all) {
 		if c.Name == "kvorum-declarations" && (c.Data["declarations.yaml"] != want || c.Data["errors"] != "") {
 			t.Errorf("got %q, want %q", c.Data, want)

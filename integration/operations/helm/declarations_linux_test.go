@@ -53,7 +53,7 @@ func TestDeclarationsFollowHelmRevisions(t *testing.T) {
 	k.sh(produceAs("second-password"))
 	k.rejected(produceAs("first-password"), "authentication failed")
 
-	k.sh("helm rollback kvorum 2 --timeout 8m " + waitForJobs)
+	k.sh("helm rollback kvorum 2 --no-hooks --timeout 8m " + waitForJobs)
 	if out := first.kvorum("export"); !strings.Contains(out, "payments") || !strings.Contains(out, "604800000000") || !strings.Contains(out, "partitions: 4") {
 		t.Errorf("the rollback must restore the retention, and keep the later topic and partitions:\n%s", out)
 	}
@@ -79,7 +79,7 @@ func TestDeclarationsWorkWithKubectlInAnUnsecuredCluster(t *testing.T) {
 	k.sh("kvorum tls init")
 	k.putCAs(".")
 	for _, topic := range []string{"orders", "payments"} {
-		k.sh("kubectl delete job -l 'app.kubernetes.io/component in (finish-scaling,apply)'")
+		k.sh("kubectl delete job -l 'app.kubernetes.io/component in (finish-scaling,rollout,apply)'")
 		k.sh("helm template kvorum " + chart + " -n " + namespace + " --no-hooks --set security.enabled=false,clusterId=hG3xW7bqRkKq2m0yN5vUsA " + ownCAs +
 			"--set apply.declarations.topics." + topic + ".partitions=3 | kubectl apply -f -")
 		k.sh("kubectl wait --for condition=complete --timeout 8m job " + applyJobs)

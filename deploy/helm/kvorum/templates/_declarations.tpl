@@ -15,6 +15,12 @@ fields of users, and reports the others by name.
 {{- range $section, $content := $in }}
 {{- if has $section (list "topics" "acls" "quotas" "guardrails" "owns") }}
 {{- $_ := set $out $section $content }}
+{{- /* Helm drops a null key when it merges values, and the job would then prune the resource. */}}
+{{- if kindIs "map" $content }}
+{{- range $key, $value := $content }}
+{{- if kindIs "invalid" $value }}{{ $errors = append $errors (printf "%s.%s is null: write {} for the defaults" $section $key) }}{{ end }}
+{{- end }}
+{{- end }}
 {{- else if hasPrefix "x-" $section }}{{/* It holds YAML anchors, which Helm has resolved. */}}
 {{- else if ne $section "users" }}
 {{- $errors = append $errors (printf "unknown section %q: use topics, users, acls, quotas, guardrails or owns" $section) }}

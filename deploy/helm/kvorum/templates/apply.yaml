@@ -3,6 +3,7 @@
 {{- $name := include "kvorum.name" . }}
 {{- $id := include "kvorum.jobID" . }}
 {{- $declarations := include "kvorum.declarations" . | fromJson }}
+{{- $underHelm := not (empty (lookup "v1" "ConfigMap" .Release.Namespace "")) }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -22,7 +23,7 @@ metadata:
   {{- include "kvorum.metadata" (list . "-apply") | nindent 2 }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-broker, {{ $name }}-controller], verbs: [get]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-declarations, {{ $name }}-rollback], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-declarations, {{ $name }}-upgrade], verbs: [get]}
   {{- with $declarations.secrets }}
   - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson . }}, verbs: [get]}
   {{- end }}
@@ -41,13 +42,13 @@ metadata:
   {{- include "kvorum.metadata" (list . (print "-apply-" $id)) | nindent 2 }}
     app.kubernetes.io/component: apply
 spec:
-  {{- include "kvorum.applyJob" (list . "apply" (list (print "--id=" $id) (printf "--rollback-configmap=%s-rollback" $name))) | nindent 2 }}
+  {{- include "kvorum.applyJob" (list . "apply" (list (print "--id=" $id) (printf "--upgrade-configmap=%s" (ternary (print $name "-upgrade") "" $underHelm)))) | nindent 2 }}
 
 {{- /*
 The hooks are only for Helm itself and Flux, in which `lookup` returns a list. Argo CD reports the job's failure without a hook. A PostSync hook would make
 its sync wait for healthy pods, and so block the next sync, which may be the one that repairs them.
 */}}
-{{- if lookup "v1" "ConfigMap" .Release.Namespace "" }}
+{{- if $underHelm }}
 ---
 # Helm does not wait for jobs by default, so this hook reports a mistake. It runs after Helm has updated all objects.
 apiVersion: batch/v1
@@ -61,12 +62,12 @@ metadata:
 spec:
   {{- include "kvorum.applyJob" (list . "check-declarations" (list (print "--id=" $id) "--dry-run" "--retry-for=15s")) | nindent 2 }}
 ---
-# A rollback installs the objects of this revision unchanged. This object tells the job that its declarations are older than the cluster's topics.
+# A rollback installs the objects of an earlier revision unchanged, except for this one. A job with another ID therefore deletes no topics.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "kvorum.metadata" (list . "-rollback") | nindent 2 }}
-  annotations: {helm.sh/hook: pre-rollback}
+  {{- include "kvorum.metadata" (list . "-upgrade") | nindent 2 }}
+  annotations: {helm.sh/hook: "pre-install,pre-upgrade"}
 data:
   id: {{ quote $id }}
 {{- end }}

@@ -32,13 +32,13 @@ const (
 // applyFlags holds the flags of `kvorum kubernetes apply`.
 type applyFlags struct {
 	apply.Unattended
-	brokers                      connect.BrokerFlags
-	api                          api
-	configMap, rollbackConfigMap string
-	id                           string
-	brokerSet, controllerSet     string
-	prune                        bool
-	retryFor                     time.Duration
+	brokers                     connect.BrokerFlags
+	api                         api
+	configMap, upgradeConfigMap string
+	id                          string
+	brokerSet, controllerSet    string
+	prune                       bool
+	retryFor                    time.Duration
 }
 
 func applyCommand() *cobra.Command {
@@ -56,7 +56,7 @@ func applyCommand() *cobra.Command {
 	flags := cmd.Flags()
 	flags.StringVar(&f.configMap, "configmap", "", "name of the ConfigMap with the declarations")
 	flags.StringVar(&f.id, "id", "", "stop without a change if the ConfigMap has another id, from a later revision")
-	flags.StringVar(&f.rollbackConfigMap, "rollback-configmap", "", "delete no topics and keep added partitions if this ConfigMap has the same id")
+	flags.StringVar(&f.upgradeConfigMap, "upgrade-configmap", "", "delete no topics and keep added partitions unless this ConfigMap has the same id")
 	flags.StringVar(&f.brokerSet, "statefulset", "", "name of the brokers' StatefulSet")
 	flags.StringVar(&f.controllerSet, "controller-statefulset", "", "name of the StatefulSet of separate controllers")
 	flags.BoolVar(&f.prune, "prune", false, "also delete resources that match \"owns\" but are not declared")
@@ -86,7 +86,11 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 		case failingSince.IsZero():
 			failingSince = time.Now()
 		}
-		if !failingSince.IsZero() && time.Since(failingSince) >= f.retryFor {
+		if expired := !failingSince.IsZero() && time.Since(failingSince) >= f.retryFor; expired && !rejected {
+			// A failed hook can roll the release back, and with it the repair of the cluster.
+			output.Fprintln(cmd.ErrOrStderr(), "warning: the declarations were not compared with the cluster:", err)
+			return nil
+		} else if expired {
 			return fmt.Errorf("cannot apply apply.declarations:\n%w", err)
 		}
 		if err.Error() != logged {
@@ -185,15 +189,16 @@ func (f *applyFlags) rollout(ctx context.Context) (brokers int, inProgress bool,
 	return brokers, inProgress, nil
 }
 
+// isRollback reports whether the revision may be an earlier one. Only the hook of an upgrade proves that it is not, because a rollback can skip its hooks.
 func (f *applyFlags) isRollback(ctx context.Context) (bool, error) {
-	if f.rollbackConfigMap == "" {
+	if f.upgradeConfigMap == "" {
 		return false, nil
 	}
-	data, err := f.api.configMapData(ctx, f.rollbackConfigMap)
+	data, err := f.api.configMapData(ctx, f.upgradeConfigMap)
 	if errors.Is(err, errNotFound) {
-		return false, nil
+		return true, nil
 	}
-	return data["id"] == f.id, err
+	return data["id"] != f.id, err
 }
 
 // password reads a user's password from its Secret.

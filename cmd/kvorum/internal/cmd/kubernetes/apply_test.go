@@ -26,8 +26,8 @@ func runApply(t *testing.T, limit time.Duration, declarations, statefulSet, flag
 	text, _ := json.Marshal(declarations)
 	pod, credentials := serveAPI(t, map[string]string{
 		"/api/v1/namespaces/kafka/configmaps/declarations": fmt.Sprintf(`{"data": {"id": "this", "declarations.yaml": %s}}`, text),
-		"/api/v1/namespaces/kafka/configmaps/rollback":     `{"data": {"id": "this"}}`,
-		"/api/v1/namespaces/kafka/configmaps/old-rollback": `{"data": {"id": "other"}}`,
+		"/api/v1/namespaces/kafka/configmaps/this":         `{"data": {"id": "this"}}`,
+		"/api/v1/namespaces/kafka/configmaps/later":        `{"data": {"id": "other"}}`,
 		"/api/v1/namespaces/kafka/secrets/billing":         `{"data": {"password": "c2VjcmV0Cg=="}}`,
 		"/apis/apps/v1/namespaces/kafka/statefulsets/b":    statefulSet,
 	})
@@ -53,11 +53,12 @@ func TestApplyFollowsRevisionsAndRollbacks(t *testing.T) {
 	for _, step := range []struct{ declarations, flags, printed, want string }{
 		{first, "--dry-run", "+ topic orders", "0 topics, 0 partitions, retention "},
 		{first, "--id earlier", "", "0 topics, 0 partitions, retention "},
-		{first, "--rollback-configmap missing", "user billing: created", "1 topics, 1 partitions, retention 1000000"},
+		{first, "--upgrade-configmap missing", "user billing: created", "1 topics, 1 partitions, retention 1000000"},
 		{second, "", "user billing: changed", "2 topics, 2 partitions, retention 2000000"},
-		{first, "--prune --rollback-configmap rollback", "", "2 topics, 2 partitions, retention 1000000"},
+		{first, "--prune --upgrade-configmap later", "", "2 topics, 2 partitions, retention 1000000"},
+		{first, "--prune --upgrade-configmap missing", "", "2 topics, 2 partitions, retention 1000000"},
 		{third, "", "owned by the files but not declared", "2 topics, 2 partitions, retention 1000000"},
-		{third, "--prune --rollback-configmap old-rollback", "topic payments: deleted", "1 topics, 2 partitions, retention "},
+		{third, "--prune --upgrade-configmap this", "topic payments: deleted", "1 topics, 2 partitions, retention "},
 	} {
 		out, err := runApply(t, time.Minute, step.declarations, rolledOut, step.flags+" -b "+cluster.Bootstrap)
 		if err != nil || !strings.Contains(out, step.printed) {
@@ -100,6 +101,12 @@ func TestApplyFailsOnlyIfNoRolloutCanHelp(t *testing.T) {
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: got %v", c, err)
 		}
+	}
+}
+
+func TestAnUnreachableClusterDoesNotFailTheCheck(t *testing.T) {
+	if _, err := runApply(t, time.Minute, `topics: {orders: {}}`, rolledOut, "--dry-run -b invalid"); err != nil {
+		t.Error(err)
 	}
 }
 

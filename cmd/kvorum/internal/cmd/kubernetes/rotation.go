@@ -55,7 +55,7 @@ func (s rotationState) blocker(step rotationStep, peers []peerPort, now time.Tim
 	for _, p := range peers {
 		switch {
 		case step == replaceCertificate && p.rejection != nil:
-			return fmt.Errorf("the node at %s does not accept the new CA yet", p.address)
+			return fmt.Errorf("the node at %s does not accept the new CA yet (it never will if its pod is Terminating)", p.address)
 		case step == removeOldCAs && verifies(p.presented, s.trusted, now) && !verifies(p.presented, s.secret.trusted, now):
 			return fmt.Errorf("the node at %s still has a certificate from the old CA", p.address)
 		}
