@@ -66,6 +66,12 @@ spec:
         {{- end }}
       initContainers:
         {{- include "kvorum.configure" (list $ "$(POD_NAME)" $component) | nindent 8 }}
+        {{- if eq $component (include "kvorum.controllerComponent" $) }}
+        # Once the quorum has formed, a controller on an empty volume may only rejoin it.
+        - name: await-quorum
+          args: [kubernetes, await-quorum, --as-node={{ $config }}, --identity={{ $name }}-identity]
+          {{- include "kvorum.nodeContainer" $arg | nindent 10 }}
+        {{- end }}
         - name: format
           args:
             - storage
@@ -101,7 +107,7 @@ spec:
               exec: {command: [kvorum, kubernetes, await-safe-stop, --as-node={{ $config }}, --stop-list={{ $name }}-stops]}
           {{- if $broker }}
           startupProbe:
-            exec: {command: [kvorum, kubernetes, finish-start, --as-node={{ $config }}]}
+            exec: {command: [kvorum, kubernetes, finish-start, --as-node={{ $config }}, --identity={{ $name }}-identity]}
             periodSeconds: 5
             timeoutSeconds: 60
             failureThreshold: 1000000000 # effectively unlimited, because a restart would not make the broker catch up sooner

@@ -1,4 +1,4 @@
-{{- /* The objects that the preStop hook of the nodes uses. */}}
+{{- /* The objects that the preStop hook of the nodes uses, and the nodes' access to the record of the quorum. */}}
 {{- $name := include "kvorum.name" . }}
 # Each terminating pod adds an entry that tells whether it may stop, and what it waits for.
 apiVersion: v1
@@ -14,6 +14,8 @@ metadata:
   {{- include "kvorum.metadata" (list . "-stops") | nindent 2 }}
 rules:
   - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-stops], verbs: [get, patch]}
+  # An annotation records that the quorum has formed. The ConfigMap's data is immutable.
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}-identity], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [get]}
   - {apiGroups: [""], resources: [namespaces], resourceNames: [{{ quote .Release.Namespace }}], verbs: [get]}
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-broker, {{ $name }}-controller], verbs: [get]}

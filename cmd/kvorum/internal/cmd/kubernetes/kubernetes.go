@@ -22,7 +22,8 @@ func Command() *cobra.Command {
 		Long: "Configure, restart and scale the pods of the Helm chart. The chart runs these commands in its init\n" +
 			"containers, probes, hooks and jobs. They use the Kubernetes API with the pod's service account.",
 	}
-	cmd.AddCommand(configureCommand(), watchCACommand(), startCommand(), stopCommand(), drainCommand(), finishCommand(), rolloutCommand(), applyCommand())
+	cmd.AddCommand(configureCommand(), watchCACommand(), awaitQuorumCommand(), startCommand(), stopCommand())
+	cmd.AddCommand(drainCommand(), finishCommand(), rolloutCommand(), applyCommand())
 	return cmd
 }
 

@@ -130,13 +130,7 @@ func (n *localNode) quorum(cmd *cobra.Command, throughBrokers bool, since time.T
 	for _, v := range n.cfg.Voters {
 		q.Configured = append(q.Configured, int32(v.ID))
 	}
-	var status *quorum.Status
-	security, err := connect.NodeSecurity(env.Of(cmd), n.cfg)
-	if err == nil {
-		status, err = quorum.Describe(cmd.Context(), admin.Access{
-			Brokers: connect.ConfiguredControllers(n.cfg), Security: security, Timeout: connect.ControllerTimeout,
-		})
-	}
+	status, err := n.describeControllers(cmd)
 	if err != nil && throughBrokers {
 		var access admin.Access
 		if access, err = n.brokers.Access(cmd); err == nil {
@@ -153,4 +147,13 @@ func (n *localNode) quorum(cmd *cobra.Command, throughBrokers bool, since time.T
 		}
 	}
 	return q
+}
+
+// describeControllers requests the state of the quorum from the active controller.
+func (n *localNode) describeControllers(cmd *cobra.Command) (*quorum.Status, error) {
+	security, err := connect.NodeSecurity(env.Of(cmd), n.cfg)
+	if err != nil {
+		return nil, err
+	}
+	return quorum.Describe(cmd.Context(), admin.Access{Brokers: connect.ConfiguredControllers(n.cfg), Security: security, Timeout: connect.ControllerTimeout})
 }

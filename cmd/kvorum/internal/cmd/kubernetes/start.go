@@ -19,9 +19,11 @@ import (
 
 // startFlags holds the flags of `kvorum kubernetes finish-start`.
 type startFlags struct {
-	node   localNode
-	dryRun bool
-	out    output.Printer
+	api      api
+	node     localNode
+	identity string
+	dryRun   bool
+	out      output.Printer
 }
 
 // started is the result of `finish-start`.
@@ -39,11 +41,14 @@ func startCommand() *cobra.Command {
 			"pods. The command exits with status 2 until the broker serves and has caught up. It does not wait\n" +
 			"for other brokers.\n\n" +
 			"It elects no leaders, because DNS caches may still have the pod's old address. The controller\n" +
-			"returns the broker's leadership within leader.imbalance.check.interval.seconds.",
+			"returns the broker's leadership within leader.imbalance.check.interval.seconds.\n\n" +
+			"With --identity, it also records that the quorum has formed, for `kvorum kubernetes await-quorum`.",
 		Example: "  kvorum kubernetes finish-start --as-node --dry-run",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.node.addFlags(cmd)
+	addIdentityFlag(cmd, &f.identity)
+	f.api.addFlag(cmd)
 	cli.AddDryRun(cmd, &f.dryRun)
 	f.out.Add(cmd)
 	return cmd
@@ -60,6 +65,9 @@ func (f *startFlags) run(cmd *cobra.Command) error {
 	if !h.Available {
 		return exit.UnhealthyError(fmt.Sprintf("broker %d is not available yet: %s", f.node.id(), strings.Join(h.Unavailable, "; ")))
 	}
+	if err := f.recordQuorum(cmd); err != nil {
+		return err
+	}
 	result := started{Broker: f.node.id()}
 	err = f.node.brokers.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) (err error) {
 		result.Reordered, err = f.endMaintenance(ctx, c)
@@ -69,6 +77,22 @@ func (f *startFlags) run(cmd *cobra.Command) error {
 		return fmt.Errorf("end the maintenance mode of broker %d: %w", result.Broker, err)
 	}
 	return f.out.Print(cmd, result, [][]string{{"BROKER", "REORDERED"}, {strconv.Itoa(int(result.Broker)), strconv.Itoa(result.Reordered)}})
+}
+
+// recordQuorum records that the quorum has formed, which an available broker proves. The first pod therefore becomes ready only after the record exists.
+// A broker that cannot read the record still starts, so that its data does not depend on the Kubernetes API.
+func (f *startFlags) recordQuorum(cmd *cobra.Command) error {
+	if f.identity == "" || f.dryRun {
+		return nil
+	}
+	formed, err := f.api.quorumFormed(cmd.Context(), f.identity)
+	if err != nil {
+		output.Fprintln(cmd.ErrOrStderr(), "warning: cannot record that the quorum has formed:", err)
+	}
+	if err != nil || formed {
+		return nil
+	}
+	return f.api.recordQuorumFormed(cmd.Context(), f.identity)
 }
 
 // endMaintenance undoes `kvorum cluster maintenance start`, which is the preStop hook of the pods of release 0.9.0. It leaves the replica order of a
