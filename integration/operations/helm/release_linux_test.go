@@ -65,9 +65,6 @@ func (k *kubernetes) runNotes(notes string) (output string) {
 		if strings.HasPrefix(line, "  ") && strings.Contains(line, "kubectl ") && !strings.Contains(line, "port-forward") {
 			output += k.sh(strings.TrimSpace(line))
 		}
-		if strings.Contains(line, " rollout status ") {
-			k.awaitDNS()
-		}
 	}
 	return output
 }
@@ -76,7 +73,6 @@ func (k *kubernetes) runNotes(notes string) (output string) {
 // To change that, call k.application.Trust.
 func (k *kubernetes) startLoad(p pod) *kube.Load {
 	k.Helper()
-	k.awaitDNS()
 	k.application = &kube.Application{Bootstrap: bootstrapService, User: "load", Password: "load-password"}
 	k.application.Trust(k.clientCA(p))
 	p.kvorum(fmt.Sprintf("topic create %s --partitions %d --replicas 3", kube.LoadTopic, kube.LoadPartitions))

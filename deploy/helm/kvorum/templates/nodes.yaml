@@ -108,6 +108,7 @@ spec:
           {{- if $broker }}
           startupProbe:
             exec: {command: [kvorum, kubernetes, finish-start, --as-node={{ $config }}, --identity={{ $name }}-identity]}
+            initialDelaySeconds: 30 # DNS servers and clients commonly cache the old address of the pod, or its absence, for this long
             periodSeconds: 5
             timeoutSeconds: 60
             failureThreshold: 1000000000 # effectively unlimited, because a restart would not make the broker catch up sooner
