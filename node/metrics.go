@@ -90,7 +90,9 @@ func (o *statusSources) handler() *http.ServeMux {
 	})
 	mux.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Alive }) })
 	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Ready }) })
-	mux.HandleFunc("GET /available", func(w http.ResponseWriter, r *http.Request) { o.respond(w, r, func(h *health) bool { return h.Available }) })
+	mux.HandleFunc("GET /available", func(w http.ResponseWriter, r *http.Request) {
+		o.respond(w, r, func(h *health) bool { return h.Available })
+	})
 	return mux
 }
 
