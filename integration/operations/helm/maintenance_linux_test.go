@@ -91,6 +91,6 @@ func TestPlatformProcedures(t *testing.T) {
 			t.Errorf("the commands did not raise transaction.version:\n%s", out)
 		}
 	})
-	k.followManual("Safe stops", []int{0})
+	k.followManual("Safe stops", []int{0}, "POD", first.name)
 	load.Verify()
 }

@@ -102,7 +102,7 @@ func (f *rolloutFlags) step(ctx context.Context, cmd *cobra.Command) error {
 			if err := f.api.deletePod(ctx, p.Name, p.UID); err != nil {
 				return err
 			}
-			output.Fprintf(cmd.ErrOrStderr(), "deleted pod %s out of turn, because it is broken and lacks the change\n", p.Name)
+			output.Fprintf(cmd.ErrOrStderr(), "deleted pod %s out of turn, because it is down or behind, and the change may repair it\n", p.Name)
 		}
 		f.replaced = append(f.replaced, p.Name)
 	}
@@ -160,7 +160,7 @@ func rolloutProgress(pods []safestop.Pod, list *stopList) error {
 			outdated = append(outdated, p.Name)
 		}
 		if !p.Ready && !p.Terminating {
-			causes = append(causes, fmt.Sprintf("; %s is not ready", p.Name))
+			causes = append(causes, fmt.Sprintf("; %s is not ready (see `kubectl describe pod %[1]s`)", p.Name))
 		}
 	}
 	if len(outdated) == 0 {
