@@ -8,10 +8,11 @@ import (
 )
 
 const (
-	chart     = "deploy/helm/kvorum"
-	install   = "helm install kvorum " + chart + " --timeout 8m "
-	upgrade   = "helm upgrade kvorum " + chart + " --timeout 8m --reset-then-reuse-values "
-	uninstall = "helm uninstall kvorum --timeout 8m --wait --cascade foreground"
+	chart   = "deploy/helm/kvorum"
+	install = "helm install kvorum " + chart + " --timeout 8m "
+	upgrade = "helm upgrade kvorum " + chart + " --timeout 8m --reset-then-reuse-values "
+	// On a busy machine, Helm's own --wait has failed long before its timeout.
+	uninstall = "helm uninstall kvorum && kubectl wait --for delete --timeout 8m pod -l kvorum/layout"
 
 	bootstrapService = "kvorum." + namespace + ".svc:9092"
 )

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	kube "kvorum/integration/kit/kubernetes"
 	"kvorum/internal/testtier"
@@ -145,10 +144,7 @@ func TestRepairsGetThrough(t *testing.T) {
 	first.checkBrokers(0, 1, 2)
 	load.Verify()
 
-	began := time.Now()
-	k.sh(uninstall)
-	k.sh("kubectl wait --for delete --timeout 5m pod -l kvorum/layout")
-	k.Logf("the uninstallation took %v", time.Since(began))
+	k.sh(uninstall) // No pod may wait for the others.
 }
 
 // TestDisruptionsWhileAReplicaLags keeps a running broker from replicating, and then disrupts the other two.
