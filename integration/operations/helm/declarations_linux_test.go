@@ -61,6 +61,10 @@ func TestDeclarationsFollowHelmRevisions(t *testing.T) {
 	if out := first.kvorum("export"); strings.Contains(out, "payments") || !strings.Contains(out, "admin") {
 		t.Errorf("the upgrade must prune the topic, but not the user admin:\n%s", out)
 	}
+	first.kvorum("topic create later")
+	k.sh("helm rollback kvorum --timeout 8m " + waitForJobs)
+	k.sh("helm rollback kvorum --timeout 8m " + waitForJobs) // This returns to the revision of the last upgrade.
+	first.kvorum("topic describe later")
 	if !slices.Equal(pods, k.podUIDs()) {
 		t.Error("a change of the declarations restarted a pod")
 	}

@@ -61,14 +61,16 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   {{- include "kvorum.applyJob" (list . "check-declarations" (list (print "--id=" $id) "--dry-run" "--retry-for=15s")) | nindent 2 }}
+{{- /* The job deletes topics only if this object has its ID. A rollback clears the ID, and one that skips hooks usually finds the ID of a later revision. */}}
+{{- range $events, $value := dict "pre-install,pre-upgrade" $id "pre-rollback" "" }}
 ---
-# A rollback installs the objects of an earlier revision unchanged, except for this one. A job with another ID therefore deletes no topics.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "kvorum.metadata" (list . "-upgrade") | nindent 2 }}
-  annotations: {helm.sh/hook: "pre-install,pre-upgrade"}
+  {{- include "kvorum.metadata" (list $ "-upgrade") | nindent 2 }}
+  annotations: {helm.sh/hook: {{ quote $events }}}
 data:
-  id: {{ quote $id }}
+  id: {{ quote $value }}
+{{- end }}
 {{- end }}
 {{- end }}

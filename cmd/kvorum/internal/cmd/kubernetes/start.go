@@ -79,8 +79,8 @@ func (f *startFlags) run(cmd *cobra.Command) error {
 	return f.out.Print(cmd, result, [][]string{{"BROKER", "REORDERED"}, {strconv.Itoa(int(result.Broker)), strconv.Itoa(result.Reordered)}})
 }
 
-// recordQuorum records that the quorum has formed, which an available broker proves. The first pod therefore becomes ready only after the record exists.
-// A broker that cannot read the record still starts, so that its data does not depend on the Kubernetes API.
+// recordQuorum records that the quorum has formed, which an available broker proves. A broker that cannot read the record
+// still starts, so that its data does not depend on the Kubernetes API.
 func (f *startFlags) recordQuorum(cmd *cobra.Command) error {
 	if f.identity == "" || f.dryRun {
 		return nil
