@@ -49,8 +49,10 @@ func TestRenewedRaftCertificate(t *testing.T) {
 		return slices.ContainsFunc(check(), func(p problem.Problem) bool { return p.Kind == problem.RaftCertificateUntrusted && !p.Warning })
 	}
 	write(ca, next.PEM())
-	if !untrusted() || !untrusted() || !f.current().RootCAs.Equal(authority.Pool()) {
-		t.Error("a CA file that rejects the controller's certificate must be reported and not used")
+	for range 2 { // The second check finds the files unchanged.
+		if !untrusted() || !f.current().RootCAs.Equal(authority.Pool()) {
+			t.Error("a CA file that rejects the controller's certificate must be reported and not used")
+		}
 	}
 	write(own, testcert.PEM(t, next.Issue(t, pkix.Name{CommonName: "third"}, time.Hour)))
 	if shows("third"); untrusted() || !f.current().RootCAs.Equal(next.Pool()) {
