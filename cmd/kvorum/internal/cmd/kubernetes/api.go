@@ -68,6 +68,11 @@ func (a *api) statefulSet(ctx context.Context, name string) (s statefulSet, err 
 	return s, describe("StatefulSet", name, err)
 }
 
+func (a *api) configMap(ctx context.Context, name string) (c configMap, err error) {
+	err = a.getNamespaced(ctx, "/api/v1", "configmaps", name, &c)
+	return c, describe("ConfigMap", name, err)
+}
+
 func (a *api) pod(ctx context.Context, name string) (p pod, err error) {
 	err = a.getNamespaced(ctx, "/api/v1", "pods", name, &p)
 	return p, describe("Pod", name, err)

@@ -105,15 +105,15 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 
 // attempt applies the declarations once. It reports whether a rollout was in progress when the attempt started.
 func (f *applyFlags) attempt(ctx context.Context, cmd *cobra.Command) (rollingOut bool, err error) {
-	data, err := f.api.configMapData(ctx, f.configMap)
+	object, err := f.api.configMap(ctx, f.configMap)
 	if err != nil {
 		return false, err
 	}
-	if f.id != "" && data["id"] != f.id {
+	if f.id != "" && object.Data["id"] != f.id {
 		output.Fprintln(cmd.ErrOrStderr(), "nothing to do: a later revision has replaced the declarations")
 		return false, nil
 	}
-	want, err := readDeclarations(data)
+	want, err := readDeclarations(object.Data)
 	if err != nil {
 		return false, permanentError{fmt.Errorf("apply.declarations is invalid:\n%w", err)}
 	}
@@ -194,11 +194,11 @@ func (f *applyFlags) isRollback(ctx context.Context) (bool, error) {
 	if f.upgradeConfigMap == "" {
 		return false, nil
 	}
-	data, err := f.api.configMapData(ctx, f.upgradeConfigMap)
+	object, err := f.api.configMap(ctx, f.upgradeConfigMap)
 	if errors.Is(err, errNotFound) {
 		return true, nil
 	}
-	return data["id"] != f.id, err
+	return object.Data["id"] != f.id, err
 }
 
 // password reads a user's password from its Secret.
@@ -217,10 +217,4 @@ func (f *applyFlags) password(ctx context.Context, u declared.UserChange) (strin
 		return "", fmt.Errorf("the password of user %s: the key %s of Secret %s is missing or empty", u.Name, key, name)
 	}
 	return password, nil
-}
-
-func (a *api) configMapData(ctx context.Context, name string) (map[string]string, error) {
-	var c struct{ Data map[string]string }
-	err := a.getNamespaced(ctx, "/api/v1", "configmaps", name, &c)
-	return c.Data, describe("ConfigMap", name, err)
 }

@@ -32,12 +32,9 @@ func addIdentityFlag(cmd *cobra.Command, name *string) {
 }
 
 func (a *api) quorumFormed(ctx context.Context, identity string) (bool, error) {
-	var object struct {
-		Metadata struct{ Annotations map[string]string }
-	}
-	err := a.getNamespaced(ctx, "/api/v1", "configmaps", identity, &object)
+	object, err := a.configMap(ctx, identity)
 	_, formed := object.Metadata.Annotations[formedAnnotation]
-	return formed, describe("ConfigMap", identity, err)
+	return formed, err
 }
 
 func (a *api) recordQuorumFormed(ctx context.Context, identity string) error {
@@ -86,7 +83,7 @@ func (f *awaitQuorumFlags) run(cmd *cobra.Command) (err error) {
 	if f.node.cfg, err = connect.LocalNode(cmd); err != nil {
 		return err
 	}
-	// The volume is examined only once. A recovery imports the metadata from this container, and would be killed if the command exited meanwhile.
+	// The volume is examined only once. A recovery imports the metadata from this container, and would be killed if the command exited first.
 	empty, err := isEmptyController(f.node.cfg)
 	if err != nil {
 		return err

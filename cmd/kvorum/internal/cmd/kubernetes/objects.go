@@ -13,11 +13,15 @@ type (
 	objectMeta struct {
 		Name, UID, ResourceVersion string
 		Generation                 int64
-		Labels                     map[string]string
+		Labels, Annotations        map[string]string
 		OwnerReferences            []struct{ Kind, Name string }
 		// DeletionTimestamp is the end of the grace period, or zero if the object is not being deleted.
 		DeletionTimestamp          time.Time
 		DeletionGracePeriodSeconds int64
+	}
+	configMap struct {
+		Metadata objectMeta
+		Data     map[string]string
 	}
 	kubeNode struct {
 		Metadata objectMeta

@@ -33,12 +33,9 @@ type stopEntry struct {
 }
 
 func (a *api) stopList(ctx context.Context, name string) (*stopList, error) {
-	var object struct {
-		Metadata objectMeta
-		Data     map[string]string
-	}
-	if err := a.getNamespaced(ctx, "/api/v1", "configmaps", name, &object); err != nil {
-		return nil, describe("ConfigMap", name, err)
+	object, err := a.configMap(ctx, name)
+	if err != nil {
+		return nil, err
 	}
 	l := &stopList{name: name, version: object.Metadata.ResourceVersion, enabled: object.Data[enabledKey] != "false", entries: map[string]stopEntry{}}
 	delete(object.Data, enabledKey)
