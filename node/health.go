@@ -26,7 +26,7 @@ type health struct {
 	Ready   bool     `json:"ready"`
 	Reasons []string `json:"reasons,omitempty"`
 	// Available reports whether the node should receive new clients, and Unavailable explains why it should not. A broker stays available during the
-	// faults that affect all brokers at once, such as full disks or the loss of the quorum, because clients could otherwise reach none of them.
+	// faults that affect all brokers together, such as full disks or the loss of the quorum, because clients could otherwise reach none of them.
 	Available   bool     `json:"available"`
 	Unavailable []string `json:"unavailable_reasons,omitempty"`
 	// KeepRunning explains why the node may be unable to start again. It is normally empty.

@@ -61,7 +61,8 @@ func TestMistakesInDeclarationsRenderWithoutPasswords(t *testing.T) {
 func TestDeclarationsReachTheJobWithoutRestartingNodes(t *testing.T) {
 	all := render(t, "kvorum", `apply: {declarations: {x-common: &c {partitions: 3}, acls: [], topics: {a: {<<: *c, configs: {retention.ms: 604800000000}}, b: {}},
 		users: {billing: {passwordSecret: {name: s, key: k}}}}}`)
-	const want = "acls: []\ntopics:\n  a:\n    configs:\n      retention.ms: 604800000000\n    partitions: 3\n  b: {}\nusers:\n  billing:\n    password: file:s/k\n"
+	const want = "acls: []\ntopics:\n  a:\n    configs:\n      retention.ms: 604800000000\n    partitions: 3\n" +
+		"  b: {}\nusers:\n  billing:\n    password: file:s/k\n"
 	for _, c := range only[*corev1.ConfigMap](all) {
 		if c.Name == "kvorum-declarations" && (c.Data["declarations.yaml"] != want || c.Data["errors"] != "") {
 			t.Errorf("got %q, want %q", c.Data, want)

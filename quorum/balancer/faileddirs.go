@@ -12,7 +12,7 @@ import (
 )
 
 // This file handles the failed log directories of brokers that keep running. The controller removes such a directory from the broker's registration, and
-// the replicas in it count as lost after kvorum.balancer.broker.down.ms, like those of a broker that is down.
+// the replicas in it count as lost after kvorum.balancer.broker.down.ms, like the replicas of a broker that is down.
 
 // dirDeadline is when the replicas in a broker's failed log directories count as lost. Every broker has one, because only an evaluation can tell whether
 // there are such replicas.
