@@ -18,16 +18,12 @@ import (
 )
 
 // pictures lists the screenshots in the manual.
-var pictures = []struct {
-	file, path, colors string
-	width, height      int
-}{
-	{"cluster", "", "light", 1280, 720},
-	{"records", "topics/orders/records", "light", 1280, 720},
-	{"topic", "topics/orders", "light", 1280, 720},
-	{"group", "groups/billing", "dark", 1280, 720},
-	{"timeline", "quorum/changes?who=User:admin", "light", 1280, 720},
-	{"phone", "topics", "dark", 390, 720},
+var pictures = []struct{ file, path, colors string }{
+	{"cluster", "", "light"},
+	{"records", "topics/orders/records", "light"},
+	{"topic", "topics/orders", "light"},
+	{"group", "groups/billing", "dark"},
+	{"timeline", "quorum/changes?who=User:admin", "light"},
 }
 
 // pictureSamples is the number of samples in the charts. The console takes one every 30 seconds.
@@ -65,8 +61,8 @@ func TestPictures(t *testing.T) {
 	for samples := 0; samples < pictureSamples; time.Sleep(time.Second) { // A busy machine is sampled less often.
 		p.value(`fetch("api/v1/load").then(response => response.json()).then(all => all.length)`, &samples)
 	}
+	p.size(1280, 720)
 	for _, one := range pictures {
-		p.size(one.width, one.height)
 		p.colors(one.colors)
 		p.visit(strings.Split(address, "?")[0] + one.path)
 		p.value(`new Promise(done => (function look() { // Charts are rendered asynchronously.
