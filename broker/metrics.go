@@ -22,7 +22,7 @@ import (
 )
 
 // Broker metrics are named after Apache Kafka's MBeans. A name consists of "kafka_", the MBean type without its Kafka prefix and Metrics suffix, and
-// the MBean name, all in snake case. A meter (...PerSec) becomes a counter (..._total). docs/operate/monitoring.md has the full table. Metrics that
+// the MBean name, all in snake case. A meter (...PerSec) becomes a counter (..._total). docs/reference/metrics.md has the full table. Metrics that
 // are specific to kvorum start with "kvorum_".
 
 // metric describes a value that is read from a T.

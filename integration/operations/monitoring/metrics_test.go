@@ -22,7 +22,6 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/testcert"
-	"kvorum/internal/testrepo"
 )
 
 // waitTimeout limits each wait for an operation that normally takes seconds.
@@ -215,18 +214,12 @@ func corruptFirstBatch(t *testing.T, dataDir string) {
 	}
 }
 
-// TestAlertDescriptions checks that each alert's description suggests commands that exist, and that the manual lists every alert.
+// TestAlertDescriptions checks that each alert's description suggests commands that exist. Package lint checks the runbooks.
 func TestAlertDescriptions(t *testing.T) {
 	binary := cluster.Binary(t)
 	_, rules := alerts(t)
-	manual := regexp.MustCompile("(?m)^\\| `(Kvorum\\w+)` ").FindAllStringSubmatch(string(read(t, testrepo.Path("docs/operate/monitoring.md"))), -1)
-	var named, present []string
-	for _, m := range manual {
-		named = append(named, m[1])
-	}
 	placeholders := strings.NewReplacer("ID", "1", "TOPIC", topic)
 	for _, r := range rules {
-		present = append(present, r.Alert)
 		commands := regexp.MustCompile("`([a-z]+ [^`]+)`").FindAllStringSubmatch(r.Annotations["description"], -1)
 		if r.Annotations["summary"] == "" || r.Annotations["manual"] == "" || r.Labels["severity"] == "" || len(commands) == 0 {
 			t.Errorf("%s lacks a summary, a manual link, a command or a severity", r.Alert)
@@ -240,8 +233,5 @@ func TestAlertDescriptions(t *testing.T) {
 				t.Errorf("%s: %s: %v\n%s", r.Alert, c[1], err, out)
 			}
 		}
-	}
-	if !slices.Equal(named, present) {
-		t.Errorf("docs/operate/monitoring.md lists\n%s\nbut alerts.yml has\n%s", strings.Join(named, "\n"), strings.Join(present, "\n"))
 	}
 }
