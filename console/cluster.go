@@ -191,10 +191,12 @@ func disksTable(paging widget.Paging, disks []cluster.LogDir) markup.Part {
 		{Name: "Disk usage"}, {Name: "Size", Number: true, Optional: true}, {Name: "Replicas", Number: true, Optional: true}}, lines)
 }
 
-// finding renders a health finding with its problem, impact and remedy.
+// finding renders a health finding with its problem, impact, remedy and runbook. The runbook is not a link, because the console does not serve
+// the manual.
 func finding(kind string, f health.Finding) markup.Part {
 	parts := markup.Parts{markup.El("h2", widget.Badge(kind, f.Of), markup.Text(f.Problem)), markup.El("p", widget.Prose(f.Meaning)),
-		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), widget.Prose(f.Remedy))}
+		markup.El("p", markup.El("strong", markup.Text("Remedy: ")), widget.Prose(f.Remedy)),
+		markup.El("p", markup.El("strong", markup.Text("Runbook: ")), markup.El("code", markup.Text(f.Runbook)))}
 	if len(f.Partitions) > 0 {
 		var names markup.Parts
 		for _, p := range f.Partitions[:min(len(f.Partitions), shownFindingPartitions)] {

@@ -107,7 +107,7 @@ func logProblems(ctx context.Context, logger *slog.Logger, problems []problem.Pr
 			if at = time.Now(); p.Warning {
 				level = slog.LevelWarn
 			}
-			logger.Log(ctx, level, message, "problem", p.Summary, "impact", p.Impact, "remedy", p.Remedy)
+			logger.Log(ctx, level, message, "problem", p.Summary, "impact", p.Impact, "remedy", p.Remedy, "runbook", p.Kind.Runbook())
 		}
 		logged[key] = at
 	}

@@ -59,7 +59,7 @@ func (o *statusSources) health(ctx context.Context) *health {
 	h.Disks = o.disks()
 	for _, d := range h.Disks {
 		if reason := d.Problem(); reason != "" {
-			h.Reasons = append(h.Reasons, reason)
+			h.Reasons = append(h.Reasons, fmt.Sprintf("%s (runbook: %s)", reason, o.diskRunbook(&d)))
 		}
 	}
 	if o.broker == nil {
@@ -95,11 +95,27 @@ func (o *statusSources) addProblems(h *health) {
 	}
 	for _, p := range o.problems() {
 		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored {
-			h.notServing(p.Summary + "; " + p.Remedy)
+			h.notServing(describeProblem(&p))
 		} else if p.Kind == problem.MetadataLogCorrupt {
-			h.KeepRunning = p.Summary + "; " + p.Remedy
+			h.KeepRunning = describeProblem(&p)
 		}
 	}
+}
+
+// describeProblem returns a problem with its remedy and runbook as one line.
+func describeProblem(p *problem.Problem) string {
+	return fmt.Sprintf("%s; %s (runbook: %s)", p.Summary, p.Remedy, p.Kind.Runbook())
+}
+
+// diskRunbook returns the runbook for a disk that has a problem.
+func (o *statusSources) diskRunbook(d *diskspace.Status) string {
+	switch {
+	case d.Unresponsive:
+		return problem.DiskStalled.Runbook()
+	case o.broker == nil:
+		return "docs/operate/repair.md#controller-disk-full"
+	}
+	return "docs/operate/repair.md#broker-disk-full"
 }
 
 // respond writes the node's health with status 200 if good returns true, and 503 otherwise.

@@ -184,7 +184,7 @@ func (n *running) damageProblems() []problem.Problem {
 	}
 	remedy := "wait for the node to restart and repair itself"
 	if d.blocked != nil {
-		remedy = fmt.Sprintf("do not stop the node; its repair waits because %v (docs/operate/repair.md, \"Corrupt metadata log\")", d.blocked)
+		remedy = fmt.Sprintf("do not stop the node; its repair waits because %v", d.blocked)
 	}
 	return []problem.Problem{{
 		Kind: problem.MetadataLogCorrupt, Summary: fmt.Sprintf("the metadata log of node %d is corrupt: %s", n.cfg.ID, d.cause),

@@ -53,6 +53,6 @@ func (c *controllerRole) storageProblems() []problem.Problem {
 		Kind: problem.ControllerStorageLost, Summary: summary,
 		Impact: "the controller no longer votes or acknowledges changes, and a broker in the same process receives no metadata updates",
 		Remedy: "if a majority of the controllers is intact, stop this node, run `kvorum storage replace-controller -c server.properties` on it " +
-			"and start it; otherwise use `kvorum quorum recover` (docs/operate/repair.md, \"All nodes have lost their metadata\")",
+			"and start it; otherwise use `kvorum quorum recover`",
 	}}
 }

@@ -70,6 +70,7 @@ func (h *Report) checkSingleReplicas(topics kadm.TopicDetails) {
 		Of: OfPartitions, Problem: "replication factor 1", Partitions: partitions,
 		Meaning: "partitions of " + topicList(names) + " become unavailable if their broker stops, and lose their records if its disk fails",
 		Remedy:  "add replicas, and set default.replication.factor in server.properties for new topics",
+		Runbook: "docs/operate/reassignment.md#change-the-replication-factor",
 	}
 	f.Advice = []advice.Advice{{Step: advice.Replicate, Topic: f.topicsArgument(names), Replicas: replicas}}
 	h.Warnings = append(h.Warnings, f)
@@ -85,7 +86,8 @@ func (h *Report) checkMinISR(topics kadm.TopicDetails, weak []string, overridden
 		Of: OfPartitions, Problem: "min.insync.replicas=1 with three or more replicas",
 		Meaning: "if the followers are out of sync, a write with acks=all to " + topicList(weak) + " is acknowledged by one broker alone, " +
 			"and is lost with that broker's disk",
-		Remedy: "set min.insync.replicas=2",
+		Remedy:  "set min.insync.replicas=2",
+		Runbook: "docs/operate/cluster.md#replication-defaults",
 	}
 	var own []advice.Advice
 	for _, topic := range weak {
@@ -124,6 +126,7 @@ func (h *Report) checkEmptyBrokers(topics kadm.TopicDetails) {
 		Of: OfBroker, Problem: "no partitions on broker " + commaList(empty), Partitions: []string{}, Brokers: empty,
 		Meaning: "the other brokers carry all of the load until partitions are reassigned to it",
 		Remedy:  "create topics or add partitions, because no broker has a replica to spare",
+		Runbook: "docs/operate/reassignment.md#add-a-broker",
 	}
 	if maximum > 1 {
 		f.Remedy, f.Advice = "rebalance the partitions, unless the broker is being decommissioned", []advice.Advice{{Step: advice.Rebalance}}

@@ -41,5 +41,6 @@ func controllerDiskFinding(controller int32, d *kmsg.DescribeLogDirsResponseDir,
 		Problem: fmt.Sprintf("controller %d is low on disk space: %s for %s", controller, disklimit.DescribeFree(d), d.Dir),
 		Meaning: "the controller gives up leadership and falls behind, or will soon; metadata changes require a majority of controllers that can write",
 		Remedy:  "free up disk space or enlarge the disk; the controller resumes automatically",
+		Runbook: "docs/operate/repair.md#controller-disk-full",
 	}
 }

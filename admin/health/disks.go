@@ -60,6 +60,7 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 			Of: OfBroker, Problem: fmt.Sprintf("log directory %s of broker %d is offline", d.Dir, broker), Partitions: []string{},
 			Meaning: "the replicas in this directory cannot be read or written",
 			Remedy:  "check the broker's log, repair or replace the disk, and restart the broker",
+			Runbook: "docs/operate/repair.md#broker-disk-failure",
 		}
 	}
 	if !disklimit.Low(d, limits) {
@@ -71,6 +72,7 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 		Meaning: "the broker rejects produce requests, or will soon, and its follower replicas fall behind",
 		Remedy: "enlarge the disk or free up space: delete topics, records or other files, shorten retention, or reassign replicas; until then, move leadership " +
 			"to other brokers",
-		Advice: []advice.Advice{{Step: advice.TrimTopics}, {Step: advice.MovePartitions}, {Step: advice.LeadElsewhere, Broker: broker}},
+		Advice:  []advice.Advice{{Step: advice.TrimTopics}, {Step: advice.MovePartitions}, {Step: advice.LeadElsewhere, Broker: broker}},
+		Runbook: "docs/operate/repair.md#broker-disk-full",
 	}
 }

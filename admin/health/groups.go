@@ -51,7 +51,8 @@ func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {
 		Of: OfGroups, Problem: fmt.Sprintf("group %s is rebalancing repeatedly", c.Group), Partitions: []string{},
 		Meaning: fmt.Sprintf("%d rebalances since %s, %d of them caused by %s, which %s; consumption slows or stops during a rebalance",
 			c.Rebalances, time.UnixMilli(c.SinceMs).Format(time.TimeOnly), c.Blamed, c.Cause.MemberName(), c.Cause.Description()),
-		Advice: []advice.Advice{{Step: advice.ShowRebalances}},
+		Advice:  []advice.Advice{{Step: advice.ShowRebalances}},
+		Runbook: "docs/operate/groups.md#troubleshooting-rebalances",
 	}
 	switch {
 	case c.Cause.Why == rebalancelog.RebalanceTimeout, c.Cause.Why == rebalancelog.Left && (c.Returns || strings.Contains(c.Cause.Detail, "poll timeout")):

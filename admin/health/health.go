@@ -45,6 +45,10 @@ type Finding struct {
 	Advice     []advice.Advice `json:"-"` // the steps of Remedy that this package supports
 	Partitions []string        `json:"partitions"`
 
+	// Runbook is the section of the manual that describes the fix in full, such as "docs/operate/repair.md#stalled-disk". The path is relative to
+	// the root of the release archive, and can change between releases.
+	Runbook string `json:"runbook"`
+
 	// Brokers are the brokers involved, such as the replicas that offline partitions wait for.
 	Brokers []int32 `json:"brokers,omitempty"`
 
@@ -73,9 +77,18 @@ const offlineProblem = "offline"
 // problems are the conditions of partitions that have a leader, worst first. Each partition is listed under the first
 // that applies.
 var problems = []Finding{
-	{Of: OfPartitions, Problem: "under min ISR", Meaning: "produce requests with acks=all are rejected"},
-	{Of: OfPartitions, Problem: "at min ISR", Meaning: "if one more replica fails, produce requests with acks=all fail"},
-	{Of: OfPartitions, Problem: "under-replicated", Meaning: "a replica is lagging or offline, so the ISR is smaller than the replication factor"},
+	{
+		Of: OfPartitions, Problem: "under min ISR", Meaning: "produce requests with acks=all are rejected",
+		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+	},
+	{
+		Of: OfPartitions, Problem: "at min ISR", Meaning: "if one more replica fails, produce requests with acks=all fail",
+		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+	},
+	{
+		Of: OfPartitions, Problem: "under-replicated", Meaning: "a replica is lagging or offline, so the ISR is smaller than the replication factor",
+		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+	},
 }
 
 // Check checks the controllers, every broker and its disks, and every partition. A broker's partition metadata is only as recent as its last update
@@ -183,6 +196,7 @@ func (h *Report) checkCoordinators(ctx context.Context, c *conn.Cluster, topics 
 		h.Findings = append(h.Findings, Finding{
 			Of: OfGroups, Problem: "the check of groups and transactions timed out", Partitions: []string{},
 			Meaning: "a broker is overloaded, or has failed during this check", Remedy: "repeat the check, with a longer timeout if the cluster is large",
+			Runbook: "docs/operate/runbooks.md#incomplete-health-check",
 		})
 	}
 }

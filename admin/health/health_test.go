@@ -96,6 +96,9 @@ func TestNoUncleanElectionIsAdvisedAfterAFork(t *testing.T) {
 		if f := h.Findings[1]; len(f.Advice) > 0 || !strings.Contains(f.Remedy, "Do not run an unclean election") || strings.Contains(f.Remedy, report.Remedy) {
 			t.Errorf("with %s: %+v", kind, f)
 		}
+		if got := h.Findings[1].Runbook; got != kind.Runbook() {
+			t.Errorf("with %s: got runbook %q, want the runbook of the fork", kind, got)
+		}
 	}
 	h := &Report{Brokers: []int32{1, 3}, Missing: []int32{2}}
 	h.checkOffline(topics, &outage{stoppedVoters: []string{"2"}})

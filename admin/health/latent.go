@@ -33,6 +33,7 @@ func (h *Report) checkLatentProblems(ctx context.Context, c *conn.Cluster, topic
 			Meaning: "a replica that falls behind catches up only at the throttled rate, and may never catch up",
 			Remedy:  "remove the replication throttle unless it is intentional",
 			Advice:  []advice.Advice{{Step: advice.EndThrottle}},
+			Runbook: "docs/operate/runbooks.md#leftover-throttle",
 		})
 	}
 	if _, exists := topics[kafka.OffsetsTopic]; exists || len(h.Brokers) == 0 {
@@ -49,7 +50,8 @@ func (h *Report) checkLatentProblems(ctx context.Context, c *conn.Cluster, topic
 				Of: OfGroups, Problem: "no consumer group can begin", Partitions: []string{},
 				Meaning: fmt.Sprintf("%s does not exist yet and cannot be created: its replication factor of %d exceeds the broker count of %d",
 					kafka.OffsetsTopic, wanted, have),
-				Remedy: "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",
+				Remedy:  "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",
+				Runbook: "docs/operate/cluster.md#replication-defaults",
 			})
 		}
 	}

@@ -121,12 +121,15 @@ func (h *Report) checkOffline(topics kadm.TopicDetails, o *outage) {
 	}
 }
 
-// metadataForked reports whether a node has found that the controllers have lost committed metadata. The ISRs, and the controller's choice among the
-// replicas, cannot be trusted then.
-func (h *Report) metadataForked() bool {
-	return slices.ContainsFunc(h.Findings, func(f Finding) bool {
-		return f.Kind == string(problem.ControllersDiverged) || f.Kind == string(problem.MetadataDiverged)
-	})
+// metadataFork returns the finding that the controllers have lost committed metadata, or nil if no node reports that. The ISRs, and the controller's
+// choice among the replicas, cannot be trusted after a fork.
+func (h *Report) metadataFork() *Finding {
+	for i, f := range h.Findings {
+		if f.Kind == string(problem.ControllersDiverged) || f.Kind == string(problem.MetadataDiverged) {
+			return &h.Findings[i]
+		}
+	}
+	return nil
 }
 
 // offlineFinding recommends the step that loses nothing first, and an unclean election only if one can succeed and the metadata has not forked.
@@ -134,6 +137,7 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	f := Finding{
 		Of: OfPartitions, Problem: offlineProblem, Partitions: g.partitions, Brokers: g.awaited,
 		Meaning: "these partitions have no leader and cannot be read or written", Remedy: h.replicaRemedy(g.awaited, o.failedDisks),
+		Runbook: "docs/operate/failover.md#offline-partitions",
 	}
 	names, elected := "broker "+commaList(g.awaited), "a reachable replica, which may be behind or empty"
 	switch {
@@ -149,15 +153,16 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	default:
 		f.Remedy = "check again in a few seconds, because every replica is running"
 	}
-	switch {
-	case h.metadataForked():
+	switch fork := h.metadataFork(); {
+	case fork != nil:
 		f.Remedy = "repair the controllers first, because they have lost committed metadata. Do not run an unclean election or erase a disk: " +
 			"an unavailable replica may have the only copy of some records"
+		f.Runbook = fork.Runbook // The usual runbook ends with an unclean election.
 	case o.noController:
 		f.Remedy += ". No leader can be elected until a controller is active"
 	case !g.electable:
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
-			"start the brokers with empty disks (docs/operate/repair.md) and check again"
+			"start the brokers with empty disks and check again"
 	default:
 		switch {
 		case g.unreported:

@@ -84,6 +84,7 @@ func (h *Report) addReports(reports []nodeReport) {
 		f := Finding{
 			Of: OfBroker, Kind: string(p.Kind), Problem: p.Summary, Meaning: p.Impact, Remedy: p.Remedy,
 			Partitions: append([]string{}, p.Partitions...), OmittedPartitions: p.OmittedPartitions, Brokers: p.Brokers,
+			Runbook: p.Kind.Runbook(),
 		}
 		fromBroker := false
 		for _, r := range reports {
@@ -132,6 +133,7 @@ func (r *nodeReport) failure() Finding {
 		degraded: true,
 		Meaning:  "this check is incomplete, because only the node itself can detect conditions such as a lost log",
 		Remedy:   "check again, and read the node's log if the error persists",
+		Runbook:  "docs/operate/runbooks.md#incomplete-health-check",
 	}
 	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
 		f.Remedy = "run the check as a principal that has the DESCRIBE permission on the cluster"

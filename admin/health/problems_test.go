@@ -81,6 +81,19 @@ func TestHealthCollectsAndMergesProblems(t *testing.T) {
 	}
 }
 
+func TestReportedProblemsHaveRunbooks(t *testing.T) {
+	for kind, want := range map[problem.Kind]string{
+		problem.DiskStalled:    "docs/operate/repair.md#stalled-disk",
+		"from-a-later-release": "docs/operate/runbooks.md#unknown-finding",
+	} {
+		h := &Report{}
+		h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: kind}}}})
+		if got := h.Findings[0].Runbook; got != want {
+			t.Errorf("%s: got runbook %q, want %q", kind, got, want)
+		}
+	}
+}
+
 func TestUnreachableActiveControllerIsAFindingOnlyIfItKnowsTheRequest(t *testing.T) {
 	broker := reportingBroker(t, 1, func(q protocol.ProblemsQuery) ([]problem.Problem, error) {
 		if q.ActiveController {

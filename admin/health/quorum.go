@@ -94,9 +94,9 @@ func evaluateQuorum(resp *kmsg.DescribeQuorumResponse, err error) quorumView {
 		f := &Finding{
 			Of: OfControllers, Problem: "no controller is active", Partitions: []string{}, degraded: true,
 			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
-			Remedy: "start a majority of the controllers. If they are running, check their logs for a full disk, an expired certificate or a network " +
-				"failure. If they cannot be started, see docs/operate/repair.md",
-			Advice: []advice.Advice{{Step: advice.ShowControllers}},
+			Remedy:  "start a majority of the controllers. If they are running, check their logs for a full disk, an expired certificate or a network failure",
+			Advice:  []advice.Advice{{Step: advice.ShowControllers}},
+			Runbook: "docs/operate/repair.md#no-controller-is-active",
 		}
 		if none.Said != "" {
 			f.Problem += " (" + none.Said + ")"
@@ -129,6 +129,7 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
 		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []advice.Advice{{Step: advice.ShowQuorum}},
+		Runbook: "docs/operate/repair.md#controller-down",
 	}
 	return found
 }
@@ -180,6 +181,7 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 			Of: OfBroker, Problem: fmt.Sprintf("broker %d has replicas but is not registered", id), Partitions: hosts[id], degraded: true,
 			Meaning: "these partitions have fewer available replicas than their replication factor",
 			Remedy:  "start the broker, or start another one that can take over its replicas",
+			Runbook: "docs/operate/runbooks.md#node-down",
 		}
 		if widest <= len(h.Brokers) {
 			f.Remedy, f.Advice = "start the broker, or reassign its replicas", []advice.Advice{{Step: advice.EmptyBroker, Broker: id}}
@@ -191,7 +193,7 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 
 func brokerFinding(b *cluster.BrokerInfo, leads, hosts []string) Finding {
 	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: fmt.Sprintf("%d partitions are under-replicated", len(hosts)),
-		Remedy: "start the broker; if it is running, check its log", degraded: len(hosts) > 0}
+		Remedy: "start the broker; if it is running, check its log", Runbook: "docs/operate/runbooks.md#node-down", degraded: len(hosts) > 0}
 	if len(hosts) == 1 {
 		f.Meaning = "1 partition is under-replicated"
 	}
@@ -204,6 +206,7 @@ func brokerFinding(b *cluster.BrokerInfo, leads, hosts []string) Finding {
 	case cluster.BrokerFenced:
 		f.Problem = fmt.Sprintf("broker %d is running but fenced", b.ID)
 		f.Remedy = "wait if the broker has just started; otherwise check its log and /ready on its kvorum.metrics.listener to see what it is waiting for"
+		f.Runbook = "docs/operate/runbooks.md#fenced-broker"
 	default:
 		f.Problem = fmt.Sprintf("broker %d is down", b.ID)
 	}
@@ -227,5 +230,6 @@ func isolatedFinding(address string, brokers []cluster.BrokerInfo, leader int32)
 		Of: OfBroker, Problem: name + " cannot reach the active controller", Partitions: []string{}, degraded: true,
 		Meaning: fmt.Sprintf("other brokers reach controller %d, which is active; this broker serves outdated metadata and cannot forward changes", leader),
 		Remedy:  "check the broker's log and its network connection to the controllers; do not restart or recover the controllers",
+		Runbook: "docs/operate/runbooks.md#network-fault",
 	}
 }

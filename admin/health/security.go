@@ -93,6 +93,7 @@ func (h *Report) addCertificate(c certificate, now time.Time) {
 	f := Finding{
 		Of: role, Partitions: []string{}, certificate: c, Problem: p.Summary, Meaning: p.Impact,
 		Remedy: "renew the certificate and replace it; " + use.Reload, Advice: []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
+		Runbook: p.Kind.Runbook(),
 	}
 	if due && p.Warning {
 		h.Warnings = append(h.Warnings, f)
@@ -119,7 +120,7 @@ func (h *Report) explainCertificates() {
 	for i, f := range others {
 		if slices.ContainsFunc(f.Advice, func(a advice.Advice) bool { return a.Step == advice.ShowControllers || a.Step == advice.ShowQuorum }) {
 			others[i].Remedy = "replace the invalid certificates in this report first, because nodes cannot connect with them; then start any stopped controller"
-			others[i].Advice = nil
+			others[i].Advice, others[i].Runbook = nil, problem.CertificateInvalid.Runbook()
 		}
 	}
 	h.Findings = append(invalid, others...)
@@ -202,8 +203,8 @@ func checkOpenPorts(ctx context.Context, c *conn.Cluster, brokers []cluster.Brok
 			Of: OfBroker, Partitions: []string{},
 			Problem: fmt.Sprintf("broker %d has an authorizer and an unauthenticated listener: %s", brokers[i].ID, ports),
 			Meaning: "any client that can reach the listener can act as a cluster node, and therefore as any user",
-			Remedy: "move clients and nodes to secured listeners, then remove this listener; see " +
-				"docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
+			Remedy:  "move clients and nodes to secured listeners, then remove this listener",
+			Runbook: "docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
 		})
 	}
 	return warnings

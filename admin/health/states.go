@@ -45,6 +45,7 @@ func (h *Report) checkStateTopics(topics kadm.TopicDetails) {
 			Meaning: fmt.Sprintf("its replication factor is %d although the brokers allow %d; losing the last replica of a partition loses %s", few, could,
 				topic.stores),
 			Remedy: "increase its replication factor", Advice: []advice.Advice{{Step: advice.Replicate, Topic: topic.name, Replicas: could}},
+			Runbook: "docs/operate/reassignment.md#change-the-replication-factor",
 		})
 	}
 }

@@ -53,6 +53,7 @@ func (h *Report) checkTransactions(ctx context.Context, c *conn.Cluster, topics 
 		Of: OfTransactions, Problem: "late transactions", Partitions: late,
 		Meaning: "read_committed consumers are blocked by transactions that should have ended long ago, in " + where,
 		Remedy:  "find the hanging transactions and abort them", Advice: []advice.Advice{{Step: advice.FindHanging}},
+		Runbook: "docs/operate/transactions.md#hanging-transactions",
 	})
 }
 
@@ -120,5 +121,6 @@ func (h *Report) warnUnknownTransactions(ids []string) {
 			"of their records",
 			kafka.TransactionsTopic, len(ids)),
 		Remedy: "commit or abort their last transactions", Advice: []advice.Advice{{Step: advice.ResolveTransactions}},
+		Runbook: "docs/operate/transactions.md#corrupt-transaction-state",
 	})
 }

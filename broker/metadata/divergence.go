@@ -50,6 +50,6 @@ func (f *Fetcher) Problems() []problem.Problem {
 		Summary: fmt.Sprintf("the controllers have lost committed metadata, probably by a restore from an old copy: %s", *why),
 		Impact:  "the broker ignores the controllers, so new topics, config changes and leader elections do not take effect",
 		Remedy: "stop all controllers and keep the brokers running; then start the controllers on their latest disks, or run " +
-			"`kvorum quorum recover execute --to new` and format the controllers from it (docs/operate/repair.md, \"Recover the quorum from separate brokers\")",
+			"`kvorum quorum recover execute --to new` and format the controllers from it",
 	}}
 }

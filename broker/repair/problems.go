@@ -35,7 +35,7 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 			Summary: fmt.Sprintf("broker %d has found at least %d corrupt segments in %s within %d days",
 				r.cfg.Self, logdirs.UnreliableSegments, dir, logdirs.UnreliableDays),
 			Impact: "the disk may be failing, and records are lost if their other copies fail too",
-			Remedy: "check the kernel log and the disk's SMART data, and replace the disk (docs/operate/corruption.md)",
+			Remedy: "check the kernel log and the disk's SMART data, and replace the disk",
 		})
 	}
 	now := r.cfg.Clock.Now()

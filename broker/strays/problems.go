@@ -16,7 +16,7 @@ func (c *Collector) Problems() []problem.Problem {
 			Kind: problem.StrayLogs, Warning: true, Partitions: []string{a.TopicPartition().String()},
 			Summary: fmt.Sprintf("broker %d keeps stray logs that it cannot prove to be obsolete", c.cfg.Self),
 			Impact:  "the logs use disk space, and may contain records that no replica has",
-			Remedy:  "run `kvorum partitions strays list`, export the records that you need, and then delete the logs (docs/operate/stray-logs.md)",
+			Remedy:  "run `kvorum partitions strays list`, export the records that you need, and then delete the logs",
 		}
 		prefix, leaderLacksPrefix := c.prefixOf(a.ID)
 		switch reason := a.Stray.Reason; {
@@ -27,7 +27,7 @@ func (c *Collector) Problems() []problem.Problem {
 			p.Summary = fmt.Sprintf("broker %d keeps stray logs of topics that are not in the metadata", c.cfg.Self)
 			p.Impact = "consumers cannot read these records, and the logs use disk space"
 			p.Remedy = "if a quorum recovery lost the topic, run `kvorum topic adopt TOPIC`; if the topic was deleted, run " +
-				"`kvorum partitions strays delete --topics TOPIC` (docs/operate/stray-logs.md)"
+				"`kvorum partitions strays delete --topics TOPIC`"
 		}
 		all = append(all, p)
 	}

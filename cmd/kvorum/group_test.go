@@ -59,7 +59,8 @@ func TestRebalanceReasonsAreShown(t *testing.T) {
 		"group watch classic --for 1ns": `^\S+ rebalance reason for epoch 8: till at \S+ left.* \S+ Empty, 0 members, lag 0$`,
 		"cluster health": `^healthy: .* warning: group classic is rebalancing repeatedly: 8 rebalances since \S+, ` +
 			`8 of them caused by till at 127.0.0.1, which left; .*` +
-			` action: the consumer keeps joining and leaving: .* warning: group newer is rebalancing repeatedly: 8 rebalances`,
+			` action: the consumer keeps joining and leaving: .* runbook: docs/operate/groups.md#troubleshooting-rebalances` +
+			` warning: group newer is rebalancing repeatedly: 8 rebalances`,
 	} {
 		r := kvorum(t, append(strings.Fields(line), "--brokers", broker)...)
 		if output := strings.Join(strings.Fields(r.stdout), " "); r.code != exit.OK || !regexp.MustCompile(want).MatchString(output) {

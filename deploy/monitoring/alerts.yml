@@ -1,6 +1,6 @@
 # Prometheus alerting rules for kvorum. The rules distinguish clusters by the `cluster` label, which the scrape
 # configuration sets (see prometheus.yml). Without that label, all nodes count as one cluster.
-# The `manual` annotation names the relevant page of kvorum's documentation.
+# The `manual` annotation is the alert's runbook: a page and a heading of the manual, which ships with each release.
 groups:
   - name: kvorum
     rules:
@@ -24,7 +24,7 @@ groups:
           description: >-
             Either a controller was formatted as a separate quorum, or two clusters share the same `cluster` label. To see each controller's
             quorum, run `kvorum quorum status -c server.properties --bootstrap-controller HOST:9093` on a node, once per controller.
-          manual: docs/operate/cluster.md#storage-formatting
+          manual: docs/operate/runbooks.md#several-active-controllers
 
       - alert: KvorumBrokerWithoutController
         expr: kvorum_broker_seconds_since_controller > 10 or kvorum_broker_waits_for_controller == 1
@@ -36,7 +36,7 @@ groups:
             The broker is serving from its last known metadata. If it has just started, it may not be serving at all. Run
             `kvorum quorum status -c server.properties` on its host to see whether there is no active controller or the broker cannot reach
             it.
-          manual: docs/operate/failover.md#controller-outage
+          manual: docs/operate/runbooks.md#broker-without-a-controller
 
       - alert: KvorumOfflinePartitions
         expr: max by (cluster) (kafka_controller_offline_partitions_count) > 0
@@ -58,7 +58,7 @@ groups:
           description: >-
             Producers with acks=all cannot write to these partitions. `kvorum cluster health` lists the partitions and the brokers that are
             down or lagging.
-          manual: docs/operate/monitoring.md#cluster-health
+          manual: docs/operate/runbooks.md#under-replicated-partitions
 
       - alert: KvorumDiskStalled
         expr: kvorum_disk_stalled > 0
@@ -102,7 +102,7 @@ groups:
           description: >-
             The node is down, or Prometheus cannot reach its kvorum.metrics.listener. Run `systemctl status kvorum` and
             `journalctl -u kvorum` on its host to see why it stopped.
-          manual: docs/operate/repair.md
+          manual: docs/operate/runbooks.md#node-down
 
       - alert: KvorumBrokersFenced
         expr: max by (cluster) (kafka_controller_fenced_broker_count) > 0
@@ -113,7 +113,7 @@ groups:
           description: >-
             These brokers are registered but are down or still starting. `kvorum cluster brokers` lists them. If a broker is permanently
             gone, remove it with `kvorum cluster unregister --broker ID`.
-          manual: docs/operate/monitoring.md#cluster-health
+          manual: docs/operate/runbooks.md#fenced-broker
 
       - alert: KvorumUnderReplicated
         expr: sum by (cluster) (kafka_replica_manager_under_replicated_partitions) > 0
@@ -124,7 +124,7 @@ groups:
           description: >-
             Further broker failures could make records unavailable or lose them. `kvorum cluster health` lists the brokers that are down or
             lagging.
-          manual: docs/operate/monitoring.md#cluster-health
+          manual: docs/operate/runbooks.md#under-replicated-partitions
 
       - alert: KvorumDiskLow
         expr: kvorum_disk_free_bytes / kvorum_disk_total_bytes < 0.15
@@ -148,7 +148,7 @@ groups:
           description: >-
             A lagging broker does not see new topics or leader changes, and a lagging controller cannot take over. Possible causes are a
             full disk, a network problem or clock skew. Check the node's log, and run `kvorum quorum status` to see the lag of each node.
-          manual: docs/operate/repair.md#controller-disk-full
+          manual: docs/operate/runbooks.md#metadata-lag
 
       - alert: KvorumManyElections
         expr: max by (cluster) (round(increase(kafka_controller_new_active_controllers_count[15m]))) > 3
@@ -158,7 +158,7 @@ groups:
           description: >-
             Controllers are crashing, or their hosts, disks or network are so slow that heartbeats time out. `journalctl -u kvorum` on their
             hosts shows restarts and elections, and `kvorum quorum status` shows the lag of each controller.
-          manual: docs/operate/failover.md#controller-failover
+          manual: docs/operate/runbooks.md#frequent-elections
 
       - alert: KvorumRecordsDamaged
         expr: count by (cluster, instance, topic) (kvorum_log_damaged_position) > 0
@@ -196,7 +196,7 @@ groups:
           summary: Corruption was found repeatedly on {{ $labels.instance }}
           description: >-
             A disk may be failing. Check the kernel log and the SMART data, run `kvorum cluster scrub`, and replace the disk.
-          manual: docs/operate/repair.md#broker-disk-failure
+          manual: docs/operate/runbooks.md#unreliable-disk
 
       - alert: KvorumMetadataLogCorrupt
         expr: kvorum_metadata_log_corrupt > 0
@@ -237,7 +237,7 @@ groups:
           description: >-
             Leadership is unbalanced, so some brokers carry extra load. If `kvorum cluster health` reports no problems,
             auto.leader.rebalance.enable is false. Run `kvorum partitions elect` to elect the preferred leaders.
-          manual: docs/reference/cli.md#commands-by-task
+          manual: docs/operate/runbooks.md#leader-imbalance
 
       - alert: KvorumCertificateExpires
         expr: kvorum_raft_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600
@@ -248,7 +248,7 @@ groups:
             Once it expires, the controller cannot connect to the other controllers. Run `openssl x509 -noout -enddate -in FILE` on
             kvorum.raft.tls.certificate.file and kvorum.raft.tls.ca.file to see which one is expiring, and replace that file. The controller
             reloads it without a restart.
-          manual: docs/operate/cluster.md#tls-on-the-raft-port
+          manual: docs/operate/security.md#certificate-renewal
 
       - alert: KvorumListenerCertificateExpires
         expr: kvorum_listener_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600
@@ -311,7 +311,7 @@ groups:
           summary: Broker {{ $labels.instance }} repeatedly fails to back up to the bucket
           description: >-
             A restore from the bucket would lose recent metadata, group offsets and compacted records. Run `kvorum cluster health` to see the cause.
-          manual: docs/operate/cluster-restore.md#monitoring
+          manual: docs/operate/runbooks.md#failed-backup
 
       - alert: KvorumMirrorStopped
         expr: sum by (cluster, mirror, state) (kvorum_mirror_partitions{state=~"diverged|gap|source-recreated|invalid-batch"}) > 0

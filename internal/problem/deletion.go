@@ -25,6 +25,6 @@ func RetentionBlocked(partition string) Problem {
 		Summary: "retention is blocked by a timestamp that is more than an hour in the future",
 		Impact:  "the oldest segment and all later ones are retained until that timestamp expires, so storage usage grows",
 		Remedy: "check the clocks of the brokers and the producers; then wait, set retention.bytes (local.retention.bytes frees the disks of a tiered topic), " +
-			"or delete that segment with `kvorum topic trim TOPIC --partitions PARTITION --offset NUMBER` (docs/operate/retention.md)",
+			"or delete that segment with `kvorum topic trim TOPIC --partitions PARTITION --offset NUMBER`",
 	}
 }

@@ -100,7 +100,7 @@ func (h *Host) awaitCatchUp(ctx context.Context) {
 		if voters := h.AwaitedVoters(); len(voters) > 0 && time.Since(reported) >= reportEvery {
 			reported = time.Now()
 			h.cfg.Logger.Warn("raft: the metadata log is a copy, not voting until the other controllers run", "missing", fmt.Sprint(voters),
-				"remedy", RestoredRemedy(h.cfg.Dir))
+				"remedy", RestoredRemedy(h.cfg.Dir), "runbook", "docs/operate/repair.md#a-controller-was-moved-or-restored-from-a-copy")
 		}
 	}
 	h.recordInode()
@@ -152,5 +152,5 @@ func (h *Host) AwaitedVoters() []kafka.NodeID {
 // RestoredRemedy returns the operator instructions for a nonempty AwaitedVoters. dir is the metadata log directory.
 func RestoredRemedy(dir string) string {
 	return "start the missing controllers; if that is impossible and the copy was made after this controller last ran, delete " +
-		filepath.Join(dir, InodeFile) + ` (docs/operate/repair.md, "A controller was moved or restored from a copy")`
+		filepath.Join(dir, InodeFile)
 }

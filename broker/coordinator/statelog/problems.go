@@ -40,10 +40,10 @@ func loadProblem(partition kafka.TopicPartition, failure *core.Note) problem.Pro
 	switch {
 	case failure.Corrupt:
 		p.Remedy = "The log is corrupt on this broker. Start every broker that has a replica of the partition: an intact in-sync replica " +
-			"becomes the leader automatically. If all replicas are corrupt, see docs/operate/coordinator-recovery.md."
+			"becomes the leader automatically."
 	case failure.Wanted > 0:
 		p.Remedy = fmt.Sprintf("The batch before offset %d is intact but cannot be decoded. If a newer release of kvorum or Apache Kafka wrote it, "+
-			"run that release on the leader. Otherwise see docs/operate/coordinator-recovery.md.", failure.Wanted)
+			"run that release on the leader.", failure.Wanted)
 	default:
 		p.Remedy = "The broker retries every 5 seconds. Check its log directory, and start the stopped brokers that have a replica of the partition."
 	}

@@ -231,8 +231,7 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 				Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()},
 				Summary: "committed records were removed from the log and set aside",
 				Impact:  "consumers cannot read these acknowledged records, and after a truncation their offsets may hold other records",
-				Remedy: "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies " +
-					"(docs/operate/set-aside-records.md)",
+				Remedy:  "run `kvorum partitions set-aside list`, export the records that you need, and then delete the copies",
 			})
 		}
 	}
@@ -240,7 +239,7 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 		all = append(all, problem.Problem{
 			Kind: problem.RecordsSetAside, Summary: "the header of the set-aside records in " + path + " is unreadable",
 			Impact: "the file may have the only copy of committed records, and cannot be listed or exported",
-			Remedy: fmt.Sprintf("check the disk of broker %d, and move the file out of the log directory (docs/operate/set-aside-records.md)", g.client.Self),
+			Remedy: fmt.Sprintf("check the disk of broker %d, and move the file out of the log directory", g.client.Self),
 		})
 	}
 	for b, why := range g.blockages() {

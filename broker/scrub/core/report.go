@@ -47,7 +47,7 @@ func (r *Replica) Problems(self kafka.BrokerID, nowMs, intervalMs int64) (all []
 			Summary: fmt.Sprintf("the replicas on brokers %d and %d differ at offsets %s, although their checksums are valid",
 				min(self, m.Peer), max(self, m.Peer), m.Offsets()),
 			Impact: "consumers can receive different records after a leader change",
-			Remedy: "find the replica that differs from the others, and replace it with `kvorum partitions move`; see docs/operate/corruption.md",
+			Remedy: "find the replica that differs from the others, and replace it with `kvorum partitions move`",
 		})
 	}
 	if r.Failure != "" {

@@ -95,14 +95,14 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *health.Report
 		output.Fprintf(w, "oldest unscrubbed data: %s\n", output.Count(unscrubbedHours, "hour"))
 	}
 	for _, f := range groupFindings(h.Findings) {
-		output.Fprintf(w, "\n%s: %s\n  action: %s\n", headline(&f.Finding), f.Meaning, f.Remedy)
+		output.Fprintf(w, "\n%s: %s\n  action: %s\n  runbook: %s\n", headline(&f.Finding), f.Meaning, f.Remedy, f.Runbook)
 		if len(f.Partitions) > 0 {
 			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
 		}
 		f.showReport(w)
 	}
 	for _, f := range groupFindings(h.Warnings) {
-		output.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n", f.Problem, f.Meaning, f.Remedy)
+		output.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n  runbook: %s\n", f.Problem, f.Meaning, f.Remedy, f.Runbook)
 		if f.Kind != "" && len(f.Partitions) > 0 {
 			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
 		}
@@ -114,6 +114,7 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *health.Report
 			remedy = flags.AddToAdvice(cmd, "run a preferred leader election with `kvorum partitions elect`")
 		}
 		output.Fprintf(w, "\n%s not led by the preferred replica: %s\n", output.CountWithVerb(h.NotPreferred, "partition"), remedy)
+		output.Fprintf(w, "  runbook: %s\n", "docs/operate/runbooks.md#leader-imbalance")
 	}
 }
 

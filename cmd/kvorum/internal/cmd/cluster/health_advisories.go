@@ -16,6 +16,7 @@ type advisory struct {
 	Kind    string `json:"kind"`
 	Summary string `json:"summary"`
 	Remedy  string `json:"remedy"`
+	Runbook string `json:"runbook"`
 	// Plan holds the totals and the first moves, for advisoryPlan.
 	Plan *balancer.Plan `json:"plan,omitempty"`
 }
@@ -42,7 +43,8 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 	if s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s) && len(s.Maintenance) == 0 {
 		all = append(all, advisory{
 			Kind: advisoryPlan, Summary: "the balancer recommends " + planText(&s.Plan), Plan: &s.Plan,
-			Remedy: "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
+			Remedy:  "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
+			Runbook: "docs/operate/balancer.md#modes",
 		})
 	}
 	// Only an operator who relies on the balancer needs to hear what it cannot do. Otherwise a laptop with a mostly full disk would always have an advisory.
@@ -51,15 +53,19 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 		if n > 1 {
 			summary += fmt.Sprintf(" (and %d more)", n-1)
 		}
-		all = append(all, advisory{Kind: advisoryUnfixable, Summary: summary, Remedy: "see " + showStatus})
+		all = append(all, advisory{Kind: advisoryUnfixable, Summary: summary, Remedy: "see " + showStatus, Runbook: "docs/operate/balancer.md#troubleshooting"})
 	}
 	if i := slices.IndexFunc(s.Holds, func(h balancer.Hold) bool { return h.Kind == balancer.HoldOperator }); i >= 0 {
-		all = append(all, advisory{Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`"})
+		all = append(all, advisory{
+			Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`",
+			Runbook: "docs/operate/balancer.md#pauses",
+		})
 	}
 	if id, ms, ok := nextHealing(s); ok {
 		all = append(all, advisory{
 			Kind: advisoryHealing, Summary: fmt.Sprintf("unless broker %d returns within %v, the balancer tries to replace its replicas", id, wholeSeconds(ms)),
-			Remedy: fmt.Sprintf("if the broker will not return, run `kvorum cluster decommission %d`", id),
+			Remedy:  fmt.Sprintf("if the broker will not return, run `kvorum cluster decommission %d`", id),
+			Runbook: "docs/operate/runbooks.md#node-down",
 		})
 	}
 	for _, m := range s.Maintenance {
@@ -74,13 +80,15 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 			Kind:    advisoryMaintenance,
 			Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts no moves", m.Broker, since),
 			Remedy:  "when the maintenance is over, run " + endMaintenance(m.Broker),
+			Runbook: "docs/operate/balancer.md#troubleshooting",
 		})
 	}
 	for i := range s.Decommissions {
 		if d := &s.Decommissions[i]; d.State != balancer.DecommissionDone {
 			all = append(all, advisory{
 				Kind: advisoryDecommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)),
-				Remedy: fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
+				Remedy:  fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
+				Runbook: "docs/operate/balancer.md#decommission-a-broker",
 			})
 		}
 	}
@@ -107,7 +115,7 @@ const maxAdvisoryMoves = 3
 
 func showAdvisories(w io.Writer, advisories []advisory) {
 	for _, a := range advisories {
-		output.Fprintf(w, "\nadvisory: %s\n  action: %s\n", a.Summary, a.Remedy)
+		output.Fprintf(w, "\nadvisory: %s\n  action: %s\n  runbook: %s\n", a.Summary, a.Remedy, a.Runbook)
 		if a.Plan == nil {
 			continue
 		}

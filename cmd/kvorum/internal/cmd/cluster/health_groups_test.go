@@ -16,6 +16,7 @@ func TestBucketOutageIsPrintedOnce(t *testing.T) {
 	add := func(id int32, kind problem.Kind, cause, disk string) {
 		h.Findings = append(h.Findings, admin.Finding{
 			Kind: string(kind), Problem: fmt.Sprintf("broker %d: %s", id, cause), Meaning: "consumers wait; " + disk, Remedy: "fix it", ReportedBy: []int32{id},
+			Runbook: kind.Runbook(),
 		})
 	}
 	add(1, problem.RemoteStorageUnavailable, "get probe/1: refused", "full in 9 hours")
@@ -31,6 +32,7 @@ func TestBucketOutageIsPrintedOnce(t *testing.T) {
 	want := `
 broker 1: get probe/1: refused: consumers wait; full in 9 hours
   action: fix it
+  runbook: docs/operate/tiered-storage.md#troubleshooting
   on node 2: full in 5 minutes
   reported by node 1,2,4
 
