@@ -147,6 +147,7 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkOwnTerms(p)...)
 		found = append(found, t.checkBounds(p)...)
 		found = append(found, t.checkLogKeys(p)...)
+		found = append(found, t.checkRunbooks(p)...)
 	}
 	sort.SliceStable(found, func(i, j int) bool {
 		if found[i].File != found[j].File {
