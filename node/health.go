@@ -95,16 +95,11 @@ func (o *statusSources) addProblems(h *health) {
 	}
 	for _, p := range o.problems() {
 		if p.Kind == problem.MetadataDiverged || p.Kind == problem.ControllerStorageLost || p.Kind == problem.ControllerRestored {
-			h.notServing(describeProblem(&p))
+			h.notServing(p.Describe())
 		} else if p.Kind == problem.MetadataLogCorrupt {
-			h.KeepRunning = describeProblem(&p)
+			h.KeepRunning = p.Describe()
 		}
 	}
-}
-
-// describeProblem returns a problem with its remedy and runbook as one line.
-func describeProblem(p *problem.Problem) string {
-	return fmt.Sprintf("%s; %s (runbook: %s)", p.Summary, p.Remedy, p.Kind.Runbook())
 }
 
 // diskRunbook returns the runbook for a disk that has a problem.

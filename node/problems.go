@@ -62,7 +62,7 @@ func (c *controllerRole) divergedProblems() (all []problem.Problem) {
 			Kind:    problem.ControllersDiverged,
 			Summary: fmt.Sprintf("controller %d has exited because the controllers have committed different metadata", id),
 			Impact:  "the quorum may have lost committed metadata, so its ISRs may be outdated, and the stopped node may have the only copy of some records",
-			Remedy:  "keep every disk, do not run an unclean election, and follow the runbook",
+			Remedy:  "keep every disk, do not run an unclean election, and recover the quorum from the metadata log of a controller that was not restored",
 		})
 	}
 	return all

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,7 @@ func TestOfflineAdvice(t *testing.T) {
 		awaited       []int32
 		remedy        string // expected prefix
 		elect         bool
+		runbook       string // expected heading, if it is not offline-partitions
 	}{
 		{what: "the ISR", replicas: []int32{1, 2, 3}, isr: []int32{2}, awaited: []int32{2}, elect: true,
 			remedy: "start broker 2. Only if broker 2 cannot return, elect a reachable replica, which may be behind or empty"},
@@ -67,7 +69,7 @@ func TestOfflineAdvice(t *testing.T) {
 		{what: "a failed disk", replicas: []int32{3, 4}, isr: []int32{4}, offline: []int32{4}, outage: outage{failedDisks: []int32{4}},
 			awaited: []int32{4}, elect: true, remedy: "repair or replace the failed disk (broker 4)"},
 		{what: "no reachable replica", replicas: []int32{1, 2}, isr: []int32{1}, awaited: []int32{1},
-			remedy: "start broker 1. No replica is reachable"},
+			remedy: "start broker 1. No replica is reachable", runbook: "node-down"},
 		{what: "no controller", replicas: []int32{1, 3}, isr: []int32{1}, outage: outage{noController: true}, awaited: []int32{1},
 			remedy: "start broker 1. No leader can be elected until"},
 	} {
@@ -81,6 +83,9 @@ func TestOfflineAdvice(t *testing.T) {
 		elect := slices.Equal(f.Advice, []advice.Advice{{Step: advice.ElectUnclean, Topic: "orders"}})
 		if f.Problem != "offline" || !slices.Equal(f.Brokers, c.awaited) || !strings.HasPrefix(f.Remedy, c.remedy) || elect != c.elect {
 			t.Errorf("%s: %+v", c.what, f)
+		}
+		if want := "#" + cmp.Or(c.runbook, "offline-partitions"); !strings.HasSuffix(f.Runbook, want) {
+			t.Errorf("%s: got runbook %q, want %s", c.what, f.Runbook, want)
 		}
 	}
 }

@@ -163,6 +163,7 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	case !g.electable:
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
 			"start the brokers with empty disks and check again"
+		f.Runbook = "docs/operate/runbooks.md#node-down"
 	default:
 		switch {
 		case g.unreported:

@@ -79,7 +79,8 @@ groups:
           summary: The disk of {{ $labels.directory }} on {{ $labels.instance }} is full
           description: >-
             A broker rejects writes to this directory, and a controller gives up leadership. `kvorum cluster log-dirs --topics` shows disk
-            usage by topic. Delete old records with `kvorum topic trim TOPIC --offset @-24h`, or grow the file system.
+            usage by topic. Delete old records with `kvorum topic trim TOPIC --offset @-24h`, or grow the file system. For a dedicated
+            controller, see docs/operate/repair.md#controller-disk-full instead.
           manual: docs/operate/repair.md#broker-disk-full
 
       - alert: KvorumLogDirectoryOffline
@@ -112,7 +113,7 @@ groups:
           summary: "Fenced brokers: {{ $value }}"
           description: >-
             These brokers are registered but are down or still starting. `kvorum cluster brokers` lists them. If a broker is permanently
-            gone, remove it with `kvorum cluster unregister --broker ID`.
+            gone, remove it with `kvorum cluster decommission ID`.
           manual: docs/operate/runbooks.md#fenced-broker
 
       - alert: KvorumUnderReplicated
@@ -248,7 +249,7 @@ groups:
             Once it expires, the controller cannot connect to the other controllers. Run `openssl x509 -noout -enddate -in FILE` on
             kvorum.raft.tls.certificate.file and kvorum.raft.tls.ca.file to see which one is expiring, and replace that file. The controller
             reloads it without a restart.
-          manual: docs/operate/security.md#certificate-renewal
+          manual: docs/operate/dependencies.md#certificate-and-ca-expiry
 
       - alert: KvorumListenerCertificateExpires
         expr: kvorum_listener_certificate_expiration_timestamp_seconds - time() < 14 * 24 * 3600

@@ -9,6 +9,11 @@ func (k Kind) Runbook() string {
 	return "docs/operate/runbooks.md#unknown-finding"
 }
 
+// Describe returns the problem with its remedy and runbook as one line.
+func (p *Problem) Describe() string {
+	return p.Summary + "; " + p.Remedy + " (runbook: " + p.Kind.Runbook() + ")"
+}
+
 // runbooks has an entry for every Kind. Package lint checks that, and that each page and heading exists.
 var runbooks = map[Kind]string{
 	// Partitions and disks
@@ -16,12 +21,12 @@ var runbooks = map[Kind]string{
 	LogLost:               "docs/operate/runbooks.md#lost-log",
 	RecordsSetAside:       "docs/operate/set-aside-records.md#list-export-and-delete",
 	TruncationBlocked:     "docs/operate/set-aside-records.md#not-enough-disk-space",
-	StrayLogs:             "docs/operate/stray-logs.md#list-stray-logs",
+	StrayLogs:             "docs/operate/runbooks.md#stray-logs",
 	CoordinatorLoadFailed: "docs/operate/coordinator-recovery.md#coordinator-load-failure",
 	UnsupportedPartition:  "docs/migrate/mixed-clusters.md#topic-configs",
 	DiskStalled:           "docs/operate/repair.md#stalled-disk",
 	BrokerUnreachable:     "docs/operate/runbooks.md#network-fault",
-	BrokerDemoted:         "docs/operate/runbooks.md#demoted-broker",
+	BrokerDemoted:         "docs/operate/failover.md#demotion",
 
 	// Controllers
 	MetadataDiverged:      "docs/operate/repair.md#controllers-were-restored-from-an-old-copy",
@@ -29,7 +34,7 @@ var runbooks = map[Kind]string{
 	ControllerStorageLost: "docs/operate/repair.md#lost-metadata-log-on-one-controller",
 	ControllerRestored:    "docs/operate/repair.md#a-controller-was-moved-or-restored-from-a-copy",
 	MetadataLogCorrupt:    "docs/operate/repair.md#corrupt-metadata-log",
-	MetadataLogRepaired:   "docs/operate/runbooks.md#unreliable-disk",
+	MetadataLogRepaired:   "docs/operate/repair.md#corrupt-metadata-log",
 	BalancerStuck:         "docs/operate/balancer.md#troubleshooting",
 	DecommissionStuck:     "docs/operate/balancer.md#troubleshooting",
 	BalancerStateInvalid:  "docs/operate/runbooks.md#invalid-balancer-state",
@@ -37,7 +42,7 @@ var runbooks = map[Kind]string{
 
 	// Corruption
 	LogCorrupt:           "docs/operate/corruption.md#scrubbing",
-	ScrubFailed:          "docs/operate/corruption.md#scrubbing",
+	ScrubFailed:          "docs/operate/runbooks.md#failed-scrub",
 	ScrubOverdue:         "docs/operate/corruption.md#scrubbing",
 	RecordsUnrecoverable: "docs/operate/corruption.md#no-intact-copy",
 	ReplicasDiffer:       "docs/operate/corruption.md#replica-mismatch",
@@ -49,13 +54,14 @@ var runbooks = map[Kind]string{
 	RetentionUnconfirmed:    "docs/operate/retention.md#health-findings",
 	DeletedUnconfirmed:      "docs/operate/retention.md#health-findings",
 	RetentionDefaultsDiffer: "docs/operate/retention.md#health-findings",
+	ClockAhead:              "docs/operate/retention.md#health-findings",
 	FutureTimestamps:        "docs/operate/retention.md#future-timestamps",
 	PrefixMissing:           "docs/operate/retention.md#replica-rebuilds",
 	ReplicaRebuilding:       "docs/operate/retention.md#replica-rebuilds",
 
 	// Credentials and external dependencies
-	CertificateExpiring:       "docs/operate/security.md#certificate-renewal",
-	CertificateInvalid:        "docs/operate/security.md#certificate-renewal",
+	CertificateExpiring:       "docs/operate/dependencies.md#certificate-and-ca-expiry",
+	CertificateInvalid:        "docs/operate/dependencies.md#certificate-and-ca-expiry",
 	CertificateReloadFailed:   "docs/operate/security.md#rejected-reloads",
 	RaftCertificateUntrusted:  "docs/operate/security.md#rejected-reloads",
 	KerberosLoginFailed:       "docs/operate/authentication.md#kerberos-errors",
@@ -70,8 +76,7 @@ var runbooks = map[Kind]string{
 	LogOutputUnavailable:      "docs/operate/runbooks.md#unavailable-dependency",
 	TelemetryForwardingFailed: "docs/operate/runbooks.md#unavailable-dependency",
 	SubscriptionUnsupported:   "docs/operate/runbooks.md#unsupported-subscription",
-	ClockSkew:                 "docs/operate/runbooks.md#clock-skew",
-	ClockAhead:                "docs/operate/runbooks.md#clock-skew",
+	ClockSkew:                 "docs/operate/dependencies.md#clock-skew",
 
 	// Tiered storage
 	RemoteStorageUnavailable: "docs/operate/tiered-storage.md#troubleshooting",
@@ -87,7 +92,7 @@ var runbooks = map[Kind]string{
 	RemoteKeyMissing:         "docs/operate/tiered-storage.md#troubleshooting",
 	RemoteReadDenied:         "docs/operate/tiered-storage.md#troubleshooting",
 	RemoteRecordsMissing:     "docs/operate/tiered-storage.md#verify-the-bucket",
-	RemoteTopicUnknown:       "docs/operate/tiered-storage.md#deleted-topics",
+	RemoteTopicUnknown:       "docs/operate/runbooks.md#unknown-topic-in-the-bucket",
 	RemoteCatalogAtRisk:      "docs/operate/runbooks.md#remote-catalog-at-risk",
 	BackupFailed:             "docs/operate/runbooks.md#failed-backup",
 	BackupStale:              "docs/operate/runbooks.md#failed-backup",

@@ -114,7 +114,7 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *health.Report
 			remedy = flags.AddToAdvice(cmd, "run a preferred leader election with `kvorum partitions elect`")
 		}
 		output.Fprintf(w, "\n%s not led by the preferred replica: %s\n", output.CountWithVerb(h.NotPreferred, "partition"), remedy)
-		output.Fprintf(w, "  runbook: %s\n", "docs/operate/runbooks.md#leader-imbalance")
+		output.Fprintf(w, "  runbook: docs/operate/runbooks.md#leader-imbalance\n")
 	}
 }
 
