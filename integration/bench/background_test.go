@@ -105,7 +105,7 @@ func startBackgroundCluster(t *testing.T) *backgroundCluster {
 	}
 	d.Start(t.Context())
 	return &backgroundCluster{
-		securedCluster: securedCluster{d}, tiered: tiering.Connect(t, d.Bootstrap(), d.Security...), bucket: store.Root,
+		securedCluster: securedKvorum(d), tiered: tiering.Connect(t, d.Bootstrap(), d.Security...), bucket: store.Root,
 		bytes: cluster.EnvInt(t, historyVariable, 768) << 20,
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"kvorum/internal/testtier"
 )
 
-// TestCommitsFirstWriteAfterFailover compares the last figure of TestReplicationPartitions with the baseline: the time from the kill of a broker until
+// TestCommitsFirstWriteAfterFailover compares six nodes with the baseline: the time from the kill of a broker until
 // each of its empty partitions has acknowledged a record. Each measurement needs a new cluster. The test fails on a statistically significant increase.
 func TestCommitsFirstWriteAfterFailover(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")

@@ -3,19 +3,18 @@ package bench
 import (
 	"testing"
 
-	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
 // TestCommitsSecured compares the throughput of the README's cluster with the baseline, which must know kvorum.topic.restore.window.ms.
 func TestCommitsSecured(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
-	clusters := map[string]dataSide{"before": startSecured(t, baselineBinary(t)), "now": startSecured(t, cluster.Binary(t))}
-	for _, w := range securedWorkloads {
+	clusters := map[string]dataSide{"before": formatSecuredWith(t, baselineBinary(t)).started(t), "now": formatSecured(t, kvorum).started(t)}
+	for _, w := range throughputWorkloads {
 		t.Run(w.test, func(t *testing.T) {
 			rounds := map[string][]throughputRound{}
 			alternate(sizes.pairs+1, "now", "before", func(pair int, which string) {
-				if r := w.produceRound(t, clusters[which]); pair > 0 { // The first pair is a warm-up.
+				if r, _ := w.produceRound(t, clusters[which], false); pair > 0 { // The first pair is a warm-up.
 					rounds[which] = append(rounds[which], r)
 				}
 			})

@@ -38,7 +38,7 @@ func TestScrubLatency(t *testing.T) {
 		return perBroker
 	}
 	round, pairs := sizes.pairRound*3/2, cluster.EnvInt(t, "KVORUM_BENCH_PAIRS", sizes.pairs)
-	stored, live := dataWorkload{partitions: 1}.open(t, securedCluster{d}), dataWorkload{partitions: 6}.open(t, securedCluster{d})
+	stored, live := dataWorkload{partitions: 1}.open(t, securedKvorum(d)), dataWorkload{partitions: 6}.open(t, securedKvorum(d))
 	produceBytes(t, stored.bootstrap, stored.name, 1024, int(defaultRate*(round+time.Second).Seconds()), d.Security...) // A pass outlasts a round.
 
 	p50, p99, rates := map[bool][]float64{}, map[bool][]float64{}, map[bool][]float64{}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -20,7 +19,7 @@ const dataRecordSize = 1024
 // roundRobin spreads consecutive records over all partitions, as keys do. A sticky partitioner would keep only one partition active at a time.
 var roundRobin = kgo.RecordPartitioner(kgo.RoundRobinPartitioner())
 
-// dataWorkload is one workload of TestDataPath. It measures latency if rate is set, and throughput otherwise.
+// dataWorkload is a produce workload with replication factor 3. It measures latency if rate is set, and throughput otherwise.
 type dataWorkload struct {
 	test, row  string
 	partitions int32
@@ -45,15 +44,6 @@ var smallBatchWorkloads = []dataWorkload{
 	{test: "small-100", row: "100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 2},
 	{test: "small-1000", row: "1,000 partitions, 2 KiB batches", partitions: 1000, batchBytes: 2 << 10, divisor: 4},
 }
-
-// securedWorkloads starts with the batch size that the Java client uses by default.
-var securedWorkloads = []dataWorkload{
-	{test: "small-100", row: "100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 1},
-	{test: "throughput-6", row: "6 partitions", partitions: 6, batchBytes: 1_000_000, divisor: 1},
-}
-
-// securedFlushWorkloads omits Apache Kafka, which does not keep up with this load even in plaintext.
-var securedFlushWorkloads = dataWorkloads[:1]
 
 // dataSide is a subject that can host the topic of a workload.
 type dataSide interface {
@@ -98,25 +88,19 @@ func (w dataWorkload) open(t *testing.T, s dataSide) dataTopic {
 
 // TestDataPath compares the produce and replication paths of six-node clusters with each other and with the floor.
 func TestDataPath(t *testing.T) {
-	measureDataPath(t, dataWorkloads, floorSide{}, column(comparedSides(), func(s side) dataSide { return startBare(t, s) })...)
+	measureDataPath(t, dataWorkloads, append(column(comparedSides(), func(s side) dataSide { return startBare(t, s) }), floorSide{})...)
 }
 
 // TestDataPathSmallBatches compares kvorum with the floor when many partitions receive small batches.
 func TestDataPathSmallBatches(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_QUICK")
-	measureDataPath(t, smallBatchWorkloads, floorSide{}, startBare(t, kvorum))
+	measureDataPath(t, smallBatchWorkloads, startBare(t, kvorum), floorSide{})
 }
 
-// TestDataPathSecured compares the README's cluster with Apache Kafka and the floor, which also use TLS.
+// TestDataPathSecured compares the README's cluster with the floor, which also uses TLS.
 func TestDataPathSecured(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_QUICK")
-	sides := []dataSide{startSecured(t, cluster.Binary(t))}
-	floor := floorSide{generateKeys(t)}
-	measureDataPath(t, securedFlushWorkloads, floor, sides...)
-	if full {
-		sides = append(sides, startSecuredApache(t))
-	}
-	measureDataPath(t, securedWorkloads, floor, sides...)
+	measureDataPath(t, slices.Concat(dataWorkloads[:1], throughputWorkloads), formatSecured(t, kvorum).started(t), floorSide{generateKeys(t)})
 }
 
 // startBare starts a six-node cluster without a topic for the workloads.
@@ -126,9 +110,8 @@ func startBare(t *testing.T, s side) *testCluster {
 	return c
 }
 
-// measureDataPath runs the workloads on the given sides and on the floor.
-func measureDataPath(t *testing.T, workloads []dataWorkload, floor floorSide, sides ...dataSide) {
-	sides = append(sides, floor)
+// measureDataPath runs the workloads on the given sides.
+func measureDataPath(t *testing.T, workloads []dataWorkload, sides ...dataSide) {
 	// Small and large requests have different hot paths, so the first workload of each kind gets the full warm-up.
 	latency, throughput := clusterWarmup, clusterWarmup
 	for _, w := range workloads {
@@ -162,36 +145,61 @@ func (w dataWorkload) compareLatency(t *testing.T, sides []dataSide, warm warmup
 		return result{latencies, (cpuSeconds(t, topic.brokers...) - before) / time.Since(start).Seconds()}, latencyCost(latencies)
 	})
 	for _, s := range column(sides, dataSide.implementation) {
-		noteLatency(t, s, w.row+": latency", slices.Concat(column(rounds[s], func(r result) []time.Duration { return r.latencies })...))
-		notePercent(t, s, w.row+": CPU usage of the brokers", " of a core", column(rounds[s], func(r result) float64 { return r.cores }))
+		noteLatency(t, s, "Produce latency, "+w.row, slices.Concat(column(rounds[s], func(r result) []time.Duration { return r.latencies })...))
+		notePercent(t, s, "CPU usage of the nodes, "+w.row, " of a core", column(rounds[s], func(r result) float64 { return r.cores }))
 	}
 }
 
-// throughputRound holds the bytes per second of a round, and its CPU seconds per GB.
+// throughputRound holds the bytes per second of a transfer, and its CPU seconds per GB.
 type throughputRound struct{ rate, brokerCPU, clientCPU float64 }
 
-// produceRound writes to a new topic.
-func (w dataWorkload) produceRound(t *testing.T, s dataSide) throughputRound {
+// produceRound writes to a new topic, and then reads it if consume is set.
+func (w dataWorkload) produceRound(t *testing.T, s dataSide, consume bool) (produced, consumed throughputRound) {
 	total, topic := sizes.dataBytes/w.divisor, w.open(t, s)
 	defer topic.remove()
+	measure := func(transfer func()) throughputRound {
+		brokers, client, start := cpuSeconds(t, topic.brokers...), readStat("/proc/self/stat").cpu, time.Now()
+		transfer()
+		seconds, gigabytes := time.Since(start).Seconds(), float64(total)/1e9
+		brokers, client = cpuSeconds(t, topic.brokers...)-brokers, readStat("/proc/self/stat").cpu-client
+		return throughputRound{float64(total) / seconds, brokers / gigabytes, client / gigabytes}
+	}
 	syncDisks()
 	touchFreeMemory(t, 5*total) // three replicas, and the buffers of the client and the brokers
-	brokers, client, start := cpuSeconds(t, topic.brokers...), readStat("/proc/self/stat").cpu, time.Now()
-	produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, topic.options(kgo.ProducerBatchMaxBytes(w.batchBytes))...)
-	seconds, gigabytes := time.Since(start).Seconds(), float64(total)/1e9
-	brokers, client = cpuSeconds(t, topic.brokers...)-brokers, readStat("/proc/self/stat").cpu-client
-	return throughputRound{float64(total) / seconds, brokers / gigabytes, client / gigabytes}
+	produced = measure(func() {
+		produceBytes(t, topic.bootstrap, topic.name, dataRecordSize, total, topic.options(kgo.ProducerBatchMaxBytes(w.batchBytes))...)
+	})
+	if consume {
+		syncDisks()
+		consumed = measure(func() { consumeBytes(t, topic.bootstrap, topic.name, total/dataRecordSize, topic.security...) })
+	}
+	return produced, consumed
 }
 
+// compareThroughput also measures a consumer, unless the floor takes part, which serves no fetch requests. The client's share of the CPU time explains
+// the distance from the floor.
 func (w dataWorkload) compareThroughput(t *testing.T, sides []dataSide, warm warmup) {
-	rounds := compare(t, w.row, sides, warm, func(s dataSide) (throughputRound, float64) {
-		r := w.produceRound(t, s)
-		return r, 1e9 / r.rate
+	type round struct{ produced, consumed throughputRound }
+	implementations := column(sides, dataSide.implementation)
+	withFloor := slices.Contains(implementations, floorProgram)
+	rounds := compare(t, w.row, sides, warm, func(s dataSide) (r round, cost float64) {
+		r.produced, r.consumed = w.produceRound(t, s, !withFloor)
+		return r, 1e9 / r.produced.rate
 	})
-	for _, s := range column(sides, dataSide.implementation) {
-		noteRate(t, s, w.row+": throughput", dataRecordSize, column(rounds[s], func(r throughputRound) float64 { return r.rate }))
-		noteCPU(t, s, w.row+": CPU time of the brokers", column(rounds[s], func(r throughputRound) float64 { return r.brokerCPU }))
-		notePercent(t, s, w.row+": the client's share of the CPU time", "",
-			column(rounds[s], func(r throughputRound) float64 { return r.clientCPU / (r.clientCPU + r.brokerCPU) }))
+	for _, s := range implementations {
+		produced := column(rounds[s], func(r round) throughputRound { return r.produced })
+		w.noteTransfers(t, s, "Produce", produced)
+		if withFloor {
+			notePercent(t, s, "The client's share of the CPU time, "+w.row, "",
+				column(produced, func(r throughputRound) float64 { return r.clientCPU / (r.clientCPU + r.brokerCPU) }))
+		} else {
+			w.noteTransfers(t, s, "Consume", column(rounds[s], func(r round) throughputRound { return r.consumed }))
+		}
 	}
+}
+
+func (w dataWorkload) noteTransfers(t *testing.T, s side, direction string, rounds []throughputRound) {
+	t.Helper()
+	noteRate(t, s, direction+" throughput, "+w.row, dataRecordSize, column(rounds, func(r throughputRound) float64 { return r.rate }))
+	noteCPU(t, s, direction+" CPU time, "+w.row, column(rounds, func(r throughputRound) float64 { return r.brokerCPU }))
 }

@@ -1,11 +1,14 @@
-// Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. The TestNode benchmarks measure a single combined node, and the
-// TestReplication benchmarks measure clusters with replication factor 3. The TestCommits benchmarks compare kvorum with a build of another commit.
-// The TestDataPath benchmarks also compare it with package floor, and TestMirror compares a mirror with MirrorMaker 2. The remaining benchmarks measure
-// the controllers and the resources to provision.
+// Package bench compares kvorum with Apache Kafka 4.4.0 on one machine. A comparison warms up both implementations with the measured workload and then
+// alternates between them. Rows that include JVM startup are labeled "Cold start".
 //
-// A comparison warms up both implementations with the measured workload and then alternates between them. Rows that include JVM startup are labeled
-// "Cold start".
+// `make bench` runs the benchmarks that docs/reference/benchmarks.md publishes; package publish lists them. The others are for investigations, and only log
+// their figures:
 //
-// `make bench` runs the benchmarks at full size and writes the tables into docs/reference/benchmarks.md. Without KVORUM_BENCH=1, each benchmark runs
-// once as a small smoke test, whose figures are meaningless. Most of the smoke tests are in the soak tier.
+//	KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v -run TEST ./integration/bench
+//
+// The TestNode benchmarks measure a single combined node, and the TestReplication benchmarks three controllers and three brokers in plaintext. The
+// TestDataPath benchmarks compare kvorum with package floor. With KVORUM_BENCH_QUICK=1 instead of KVORUM_BENCH=1, they run three rounds without a warm-up
+// and without Apache Kafka. The TestCommits benchmarks compare kvorum with a build of another commit (`make bench-commits`).
+//
+// Without KVORUM_BENCH=1, each benchmark runs once as a small smoke test, whose figures are meaningless. Most of the smoke tests are in the soak tier.
 package bench

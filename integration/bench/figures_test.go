@@ -3,49 +3,26 @@ package bench
 import (
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
+
+	"kvorum/integration/kit/figures"
 )
-
-// figure is one row of a result table.
-type figure struct {
-	table  string
-	name   string
-	values map[side]string
-	number map[side]float64 // used for the ratio; 0 if the row has no ratio
-}
-
-var figures = struct {
-	sync.Mutex
-	rows      []*figure
-	compiling map[string][]string // by table, the workloads that were measured while the JIT compilers were still busy
-}{compiling: map[string][]string{}}
 
 // noteCompiler records how busy Apache Kafka's JIT compilers were during the measured rounds of a workload, which shows whether the warm-up was enough.
 func noteCompiler(t testing.TB, workload string, cores float64) {
 	t.Helper()
 	t.Logf("%s: %s: the JIT compilers used %.2f cores during the measured rounds", apache, workload, cores)
-	figures.Lock()
-	defer figures.Unlock()
 	if cores > 2*busyCompiler {
-		figures.compiling[tableOf(t)] = append(figures.compiling[tableOf(t)], fmt.Sprintf("%s (%.2f cores)", workload, cores))
+		text := fmt.Sprintf("its JIT compilers still used %.2f cores, so it may do better after a longer warm-up", cores)
+		figures.Record(t, figures.Figure{Row: workload, Column: figures.Apache, Text: text, Remark: true})
 	}
 }
 
-// note records a value in the table of the test. Rows appear in the order in which they are first recorded.
+// note records a figure. The number is for the ratio, and is 0 if the row has none.
 func note(t testing.TB, s side, name string, number float64, value string) {
 	t.Helper()
-	t.Logf("%s: %s: %s", s, name, value)
-	figures.Lock()
-	defer figures.Unlock()
-	i := slices.IndexFunc(figures.rows, func(f *figure) bool { return f.table == tableOf(t) && f.name == name })
-	if i < 0 {
-		i = len(figures.rows)
-		figures.rows = append(figures.rows,
-			&figure{table: tableOf(t), name: name, values: map[side]string{}, number: map[side]float64{}})
-	}
-	figures.rows[i].values[s], figures.rows[i].number[s] = value, number
+	figures.Record(t, figures.Figure{Row: name, Column: figures.Column(s), Number: number, Text: value})
 }
 
 func noteDuration(t testing.TB, s side, name string, d time.Duration) {

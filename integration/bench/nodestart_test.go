@@ -30,7 +30,7 @@ func TestNodeStart(t *testing.T) {
 	for i, cores := range idleCores(t, nodes...) {
 		noteSpread(t, sides[i], "Cold start: process start to the first acknowledged record", took[sides[i]])
 		noteRSS(t, sides[i], "RSS after startup, idle", nodes[i])
-		noteIdle(t, sides[i], "the node after startup", cores)
+		noteIdle(t, sides[i], "Idle CPU usage after startup", cores)
 	}
 }
 
@@ -53,7 +53,7 @@ func idleCores(t *testing.T, nodes ...running) []float64 {
 func noteIdle(t *testing.T, s side, name string, cores ...float64) {
 	t.Helper()
 	busiest := slices.Max(cores)
-	note(t, s, "Idle CPU usage of "+name, busiest, fmt.Sprintf("%.2f %% of a core", 100*busiest))
+	note(t, s, name, busiest, fmt.Sprintf("%.2f %% of a core", 100*busiest))
 }
 
 // startToFirst starts the node and returns the time until it acknowledges the first record.
@@ -72,11 +72,19 @@ func startToFirst(t *testing.T, node *cluster.Single) time.Duration {
 // noteRSS records the total RSS of the nodes.
 func noteRSS(t *testing.T, s side, name string, nodes ...running) {
 	t.Helper()
-	mib := 0.0
+	noteMiB(t, s, name, residentBytes(nodes))
+}
+
+func residentBytes(nodes []running) (sum float64) {
 	for _, n := range nodes {
-		mib += float64(n.Process().ResidentBytes()) / (1 << 20)
+		sum += float64(n.Process().ResidentBytes())
 	}
-	note(t, s, name, mib, fmt.Sprintf("%.0f MiB", mib))
+	return sum
+}
+
+func noteMiB(t *testing.T, s side, name string, bytes float64) {
+	t.Helper()
+	note(t, s, name, bytes, fmt.Sprintf("%.0f MiB", bytes/(1<<20)))
 }
 
 // TestNodePartitions measures the creation of a topic with many partitions on a node that has just started, and the RSS with idle partitions.

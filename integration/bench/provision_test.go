@@ -6,11 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/figures"
 	"kvorum/internal/testtier"
 )
 
@@ -62,20 +62,14 @@ func allocated(t *testing.T, dir string) (bytes float64) {
 	return bytes
 }
 
-// provision builds the table for docs/operate/sizing.md.
-type provision struct{ strings.Builder }
-
-func (p *provision) row(what, controller, broker string) {
-	fmt.Fprintf(p, "| %s | %s | %s |\n", what, controller, broker)
-}
-
-// both writes a row with the same measurement for a controller and a broker.
-func (p *provision) both(what, format string, controller, broker float64) {
-	p.row(what, fmt.Sprintf(format, controller), fmt.Sprintf(format, broker))
+// notePerRole records the same measurement for a controller and for a broker.
+func notePerRole(t *testing.T, row, format string, controller, broker float64) {
+	t.Helper()
+	figures.Record(t, figures.Figure{Row: row, Column: "Controller", Text: fmt.Sprintf(format, controller)})
+	figures.Record(t, figures.Figure{Row: row, Column: "Broker", Text: fmt.Sprintf(format, broker)})
 }
 
 // TestProvision measures the resources that three controllers and three brokers use per partition and per byte of traffic, with replication factor 3.
-// It logs the table for docs/operate/sizing.md (`make bench-provision`).
 func TestProvision(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH")
 	c := formatSix(t, kvorum)
@@ -87,14 +81,11 @@ func TestProvision(t *testing.T) {
 	for _, n := range c.brokers {
 		brokers = append(brokers, n)
 	}
-	var table provision
-	table.row("Per node", "controller", "broker")
-	table.row("---", "---", "---")
 	time.Sleep(sizes.idle)
 	c0, b0 := usageOf(t, controllers), usageOf(t, brokers)
 	const mib = 1 << 20
-	table.both("RSS without topics", "%.0f MiB", c0.resident/mib, b0.resident/mib)
-	table.both("File descriptors without topics", "%.0f", c0.descriptors, b0.descriptors)
+	notePerRole(t, "RSS without topics", "%.0f MiB", c0.resident/mib, b0.resident/mib)
+	notePerRole(t, "File descriptors without topics", "%.0f", c0.descriptors, b0.descriptors)
 
 	n := sizes.provisionPartitions
 	for i := range n / 1000 {
@@ -108,10 +99,10 @@ func TestProvision(t *testing.T) {
 	time.Sleep(sizes.idle)
 	c2, b2 := usageOf(t, controllers), usageOf(t, brokers)
 	per := float64(n) / 1000
-	table.both("Memory per 1,000 partitions", "%.1f MiB", (c1.resident-c0.resident)/mib/per, (b1.resident-b0.resident)/mib/per)
-	table.both("File descriptors per 1,000 partitions", "%.0f", (c1.descriptors-c0.descriptors)/per, (b1.descriptors-b0.descriptors)/per)
-	table.both("Disk space per 1,000 partitions with one record each", "%.2f MiB", (c1.disk-c0.disk)/mib/per, (b1.disk-b0.disk)/mib/per)
-	table.both("CPU per 1,000 idle partitions", "%.4f cores", (c2.cpu-c1.cpu)/sizes.idle.Seconds()/per,
+	notePerRole(t, "RSS per 1,000 partitions", "%.1f MiB", (c1.resident-c0.resident)/mib/per, (b1.resident-b0.resident)/mib/per)
+	notePerRole(t, "File descriptors per 1,000 partitions", "%.0f", (c1.descriptors-c0.descriptors)/per, (b1.descriptors-b0.descriptors)/per)
+	notePerRole(t, "Disk space per 1,000 partitions with one record each", "%.2f MiB", (c1.disk-c0.disk)/mib/per, (b1.disk-b0.disk)/mib/per)
+	notePerRole(t, "CPU per 1,000 idle partitions", "%.4f cores", (c2.cpu-c1.cpu)/sizes.idle.Seconds()/per,
 		(b2.cpu-b1.cpu)/sizes.idle.Seconds()/per)
 
 	createOn(t, c.clients[0], "bytes", 6, 3)
@@ -123,10 +114,9 @@ func TestProvision(t *testing.T) {
 	c4, b4 := usageOf(t, controllers), usageOf(t, brokers)
 	consumeBytes(t, c.clients[0], "bytes", sizes.replicatedBytes/record)
 	c5, b5 := usageOf(t, controllers), usageOf(t, brokers)
-	table.both("CPU per 100 MB/s produced to the cluster with replication factor 3", "%.3f cores", 100*(c4.cpu-c3.cpu)/mb,
+	notePerRole(t, "CPU per 100 MB/s produced to the cluster", "%.3f cores", 100*(c4.cpu-c3.cpu)/mb,
 		100*(b4.cpu-b3.cpu)/mb)
-	table.both("CPU per 100 MB/s consumed from the cluster", "%.3f cores", 100*(c5.cpu-c4.cpu)/mb, 100*(b5.cpu-b4.cpu)/mb)
-	table.both("Disk space per byte produced with replication factor 3", "%.3f bytes", (c4.disk-c3.disk)/mb/1e6, (b4.disk-b3.disk)/mb/1e6)
-	table.both("RSS after the traffic", "%.0f MiB", c5.resident/mib, b5.resident/mib)
-	t.Logf("%d partitions, %.0f MB of records of %d bytes\n\n%s", n, mb, record, table.String())
+	notePerRole(t, "CPU per 100 MB/s consumed from the cluster", "%.3f cores", 100*(c5.cpu-c4.cpu)/mb, 100*(b5.cpu-b4.cpu)/mb)
+	notePerRole(t, "Disk space per byte produced", "%.3f bytes", (c4.disk-c3.disk)/mb/1e6, (b4.disk-b3.disk)/mb/1e6)
+	notePerRole(t, "RSS after the traffic", "%.0f MiB", c5.resident/mib, b5.resident/mib)
 }

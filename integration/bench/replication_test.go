@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
 )
 
 // testCluster is a cluster of one implementation, normally three controllers and three brokers in separate processes.
@@ -138,21 +137,6 @@ func TestReplication(t *testing.T) {
 	compareCreation(t, both, nodeWarmup, 3, func(c *testCluster) []string { return c.clients }, 32, 1)
 }
 
-// TestReplicationLatency measures the produce latency at a rate far below the capacity of both implementations. At 1,000 records/s, requests queue up
-// whenever one takes more than a millisecond, so that a small difference in speed becomes a large difference in latency.
-func TestReplicationLatency(t *testing.T) {
-	testtier.Soak(t, "KVORUM_BENCH")
-	var both []*testCluster
-	for _, s := range comparedSides() {
-		c, _ := startCluster(t, s, "steady", 6)
-		both = append(both, c)
-		if full { // The measured rate is too low to warm up the request path.
-			warmUp(t, "initial load", c, clusterWarmup, func() float64 { return latencyCost(steady(t, c.clients[0], "steady", 1000, sizes.steady)) })
-		}
-	}
-	compareLatency(t, both, nodeWarmup, 200, "Produce latency at 200 records/s")
-}
-
 // compareWithIdlePartitions measures produce latency while the brokers also host many partitions without traffic.
 func compareWithIdlePartitions(t *testing.T, both []*testCluster) {
 	t.Helper()
@@ -181,9 +165,9 @@ func compareIdleCPU(t *testing.T, both []*testCluster) {
 	for i, c := range both {
 		cores := all[6*i : 6*i+6]
 		brokers, controllers, active := cores[:len(c.brokers)], cores[len(c.brokers):], c.quorum.Active(t.Context(), t)
-		noteIdle(t, c.side, "a broker", brokers...)
-		noteIdle(t, c.side, "the active controller", controllers[active])
-		noteIdle(t, c.side, "a standby controller", slices.Delete(controllers, active, active+1)...)
+		noteIdle(t, c.side, "Idle CPU usage of a broker", brokers...)
+		noteIdle(t, c.side, "Idle CPU usage of the active controller", controllers[active])
+		noteIdle(t, c.side, "Idle CPU usage of a standby controller", slices.Delete(controllers, active, active+1)...)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/broker"
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
@@ -214,27 +215,6 @@ func (c *testCluster) killControllers(t *testing.T, topic string) {
 	noteSpread(t, c.side, "Cold start: longest gap between acknowledgements on six nodes, active controller killed", after)
 }
 
-// TestReplicationPartitions measures the failover of a killed broker that leads a third of a very large number of partitions. It omits Apache Kafka,
-// whose brokers need hours to create that many logs on two cores.
-func TestReplicationPartitions(t *testing.T) {
-	testtier.Soak(t, "KVORUM_BENCH")
-	n := sizes.replicatedPartitions
-	c := formatSix(t, kvorum)
-	c.start(t)
-	started := time.Now()
-	topics := createInTenTopics(t, c, n)
-	noteDuration(t, kvorum, fmt.Sprintf("Six nodes: creation of %d partitions with replication factor 3 in 10 topics", n), time.Since(started))
-	for _, topic := range topics {
-		c.awaitISR(t, topic)
-	}
-	noteDuration(t, kvorum, "The same, until every ISR is complete", time.Since(started))
-	noteRSS(t, kvorum, fmt.Sprintf("RSS of three brokers with %d replicas each", n), c.processes()[:3]...)
-	led, killed := failOverLastBroker(t, c)
-	noteDuration(t, kvorum, fmt.Sprintf("Broker killed, until its %d partitions have new leaders", len(led)), time.Since(killed))
-	writeTo(t, c, led)
-	noteDuration(t, kvorum, "Broker killed, until each of its partitions has acknowledged a record", time.Since(killed))
-}
-
 // createInTenTopics creates n partitions with replication factor 3, and returns the names of their topics.
 func createInTenTopics(t *testing.T, c *testCluster, n int) (topics []string) {
 	t.Helper()
@@ -284,12 +264,12 @@ func ledBy(ctx context.Context, admin *kadm.Client, id int32) (led []kadm.Partit
 // writeTo writes one record to each of the partitions.
 func writeTo(t *testing.T, c *testCluster, partitions []kadm.Partition) {
 	t.Helper()
-	var records []*kgo.Record
-	for _, p := range partitions {
-		records = append(records, &kgo.Record{Topic: p.Topic, Partition: p.Partition, Value: []byte("record")})
-	}
 	client := c.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond))
-	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Produce(t.Context(), t, client, recordsFor(partitions)...)
+}
+
+func recordsFor(partitions []kadm.Partition) []*kgo.Record {
+	return column(partitions, func(p kadm.Partition) *kgo.Record {
+		return &kgo.Record{Topic: p.Topic, Partition: p.Partition, Value: []byte("record")}
+	})
 }

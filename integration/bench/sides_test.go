@@ -13,6 +13,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/figures"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 )
@@ -21,8 +22,8 @@ import (
 type side string
 
 const (
-	kvorum side = "kvorum"
-	apache side = "Apache Kafka 4.4.0"
+	kvorum = side(figures.Kvorum)
+	apache = side(figures.Apache)
 	// floorProgram does only the unavoidable work for three replicas. See package floor.
 	floorProgram side = "Floor"
 )
@@ -145,6 +146,14 @@ func init() {
 	sizes.hangs, sizes.idleInterval, sizes.idlePartitions = 3, 20*time.Second, 3000
 	if d, err := time.ParseDuration(os.Getenv("KVORUM_BENCH_LOAD")); err == nil {
 		sizes.electionLoad = d
+	}
+}
+
+// TestMain lets the test binary act as the floor and as the child process of TestImage.
+func TestMain(m *testing.M) {
+	floorMain()
+	if !childMain() {
+		m.Run()
 	}
 }
 

@@ -114,9 +114,9 @@ func TestFirstRecord(t *testing.T) {
 }
 
 // firstRecord creates a topic and writes a record as soon as that is possible.
-func firstRecord(ctx context.Context, bootstrap []string) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50*time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }))
+func firstRecord(ctx context.Context, bootstrap []string, options ...kgo.Opt) error {
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond })}, options...)...)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // BenchmarkLoadPartitions loads a snapshot of topics that each have 100 partitions with 3 replicas. KVORUM_BENCH_PARTITIONS sets the total number of
-// partitions (default 10,000). The figure in docs/reference/benchmarks.md is for 1,000,000.
+// partitions (default 10,000).
 func BenchmarkLoadPartitions(b *testing.B) {
 	partitions := 10_000
 	if text := os.Getenv("KVORUM_BENCH_PARTITIONS"); text != "" {

@@ -37,7 +37,7 @@ var rollingRestart = fault{name: "roll", title: "Rolling restart", inject: func(
 		m.Stop(b.t)
 		b.note("starting node %d", m.id)
 		m.Start(b.t)
-		m.WaitReady(peer.WithClientOptions(b.t.Context(), b.Security...), b.t)
+		m.WaitReady(b.secured(), b.t)
 		b.requireProgress(b.applicationProbes, 0) // A client's backoff after one step must not extend into the next step.
 		b.settle()
 		b.requireProgress(b.applicationProbes, 0)
@@ -58,7 +58,7 @@ func TestBenchClientsRollingRestart(t *testing.T) {
 }
 
 func benchClients(t *testing.T, rows []fault) {
-	applications, testbeds := selectedApplications(t), newPool(t, 1)
+	applications, testbeds, limit := selectedApplications(t), newPool(t, 1), envDuration(t, "KVORUM_LIMIT", 2*time.Minute)
 	for _, implementation := range envList(t, "KVORUM_BROKER", kvorum, apache) {
 		results := newTable("clients, "+implementation, rows, produceKind)
 		for _, a := range applications {
@@ -70,7 +70,7 @@ func benchClients(t *testing.T, rows []fault) {
 			for _, f := range rows {
 				testbeds.run(fmt.Sprint(implementation, "/", f.name, "/", round+1), func(t *testing.T) {
 					b := startTestbed(t, implementation, reference)
-					o, errs := b.measureApplications(applications, f, round, envDuration(t, "KVORUM_LIMIT", 2*time.Minute))
+					o, errs := b.measureApplications(applications, f, round, limit)
 					b.keepLogs = true
 					results.add(f, round, o)
 					fmt.Printf("application errors in round %d of %s: %v\n", round+1, f.name, errs)
@@ -79,16 +79,17 @@ func benchClients(t *testing.T, rows []fault) {
 		}
 		testbeds.wait()
 		results.print()
+		results.record(t, implementation, applications, limit)
 	}
 }
 
 // selectedApplications returns the applications in KVORUM_CLIENTS, or all of them if the variable is not set.
 func selectedApplications(t *testing.T) []application {
 	all := []application{
-		{name: "java", start: startJava},
-		{name: "java-tuned", start: startJava, configs: cmp.Or(os.Getenv("KVORUM_JAVA_CONFIGS"), tunedJava)},
-		{name: "librdkafka", start: startLibrdkafka},
-		{name: "librdkafka-tuned", start: startLibrdkafka, configs: cmp.Or(os.Getenv("KVORUM_LIBRDKAFKA_CONFIGS"), tunedLibrdkafka)},
+		{name: "java", title: "Java", start: startJava},
+		{name: "java-tuned", title: "Java, short timeouts", start: startJava, configs: cmp.Or(os.Getenv("KVORUM_JAVA_CONFIGS"), tunedJava)},
+		{name: "librdkafka", title: "librdkafka", start: startLibrdkafka},
+		{name: "librdkafka-tuned", title: "librdkafka, short timeouts", start: startLibrdkafka, configs: cmp.Or(os.Getenv("KVORUM_LIBRDKAFKA_CONFIGS"), tunedLibrdkafka)},
 		franzApplication, saramaApplication,
 	}
 	var names []string
@@ -140,7 +141,7 @@ func (e *errorCounts) take() (counts map[string]int) {
 
 // application is a program that uses one client library.
 type application struct {
-	name           string
+	name, title    string
 	configs        string // separated by spaces
 	noTransactions bool
 	topic          string // if set, a program writes and reads only this topic

@@ -7,7 +7,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -42,14 +41,6 @@ func (b *testbed) statusCommands() []string {
 
 // command runs a command with the README's profile. If through is set, that broker is the only bootstrap broker.
 func (b *testbed) command(line string, through *machine) (string, error) {
-	if b.deployment == nil { // Apache Kafka's listeners need no credentials.
-		brokers := b.brokers[0].client + "," + b.brokers[1].client + "," + b.brokers[2].client
-		if through != nil {
-			brokers = through.client
-		}
-		out, err := exec.CommandContext(b.t.Context(), cluster.Binary(b.t), strings.Fields(line+" -b "+brokers)...).CombinedOutput()
-		return string(out), err
-	}
 	if through != nil {
 		line += " --profile prod -b " + through.client
 	}

@@ -24,9 +24,9 @@ const (
 )
 
 var (
-	franzApplication = application{name: "franz-go", start: startFranz}
+	franzApplication = application{name: "franz-go", title: "franz-go", start: startFranz}
 	// Transactions in sarama require several other configs to differ from their defaults.
-	saramaApplication = application{name: "sarama", start: startSarama, noTransactions: true}
+	saramaApplication = application{name: "sarama", title: "sarama", start: startSarama, noTransactions: true}
 )
 
 func scratchRecords() (records []*kgo.Record) {

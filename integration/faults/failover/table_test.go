@@ -7,7 +7,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
+
+	"kvorum/integration/kit/figures"
 )
 
 // table collects the outages of a benchmark's rounds. It is safe for concurrent use.
@@ -48,17 +51,44 @@ func (tb *table) print() {
 	fmt.Println()
 }
 
+// record passes the median outages of each application's roles to `make bench`. limit is how long a round waited for the applications.
+func (tb *table) record(t *testing.T, implementation string, applications []application, limit time.Duration) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
+	column := map[string]figures.Column{kvorum: figures.Kvorum, apache: figures.Apache}[implementation]
+	for _, f := range tb.rows {
+		for _, a := range applications {
+			var cells []string
+			for _, role := range a.roles() {
+				switch outages := sortedOutages(tb.outcomes[f.name], a.name+" "+role); {
+				case len(outages) == 0: // The rounds have failed.
+					return
+				case outages[len(outages)/2] == noFailover:
+					cells = append(cells, fmt.Sprintf("over %.0f", limit.Seconds()))
+				default:
+					cells = append(cells, fmt.Sprintf("%.1f", outages[len(outages)/2].Seconds()))
+				}
+			}
+			figures.Record(t, figures.Figure{Row: f.title + ": " + a.title, Column: column, Text: strings.Join(cells, " / ") + " s"})
+		}
+	}
+}
+
 // medianAndWorst formats a cell. The median of an even number of rounds is the higher of the two middle values.
 func medianAndWorst(outcomes []outcome, kind string) string {
-	var outages []time.Duration
+	outages := sortedOutages(outcomes, kind)
+	if len(outages) == 0 {
+		return "-"
+	}
+	return seconds(outages[len(outages)/2]) + " / " + seconds(slices.Max(outages))
+}
+
+func sortedOutages(outcomes []outcome, kind string) (outages []time.Duration) {
 	for _, o := range outcomes {
 		if outage, measured := o.outages[kind]; measured {
 			outages = append(outages, outage)
 		}
 	}
-	if len(outages) == 0 {
-		return "-"
-	}
 	slices.Sort(outages)
-	return seconds(outages[len(outages)/2]) + " / " + seconds(slices.Max(outages))
+	return outages
 }

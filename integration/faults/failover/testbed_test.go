@@ -17,6 +17,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
 	"kvorum/integration/kit/network"
+	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testseeds"
@@ -63,7 +64,7 @@ type testbed struct {
 	// A combined node is in both controllers and brokers.
 	machines, controllers, brokers []*machine
 
-	deployment *cluster.Deployment // nil for Apache Kafka
+	deployment *cluster.Deployment // nil for six Apache Kafka processes
 	leaders    *leaders
 	load       *load
 	events     []string
@@ -130,6 +131,11 @@ func (b *testbed) prepareMachines() {
 	if b.Clients = cluster.Connect(b.t, bootstrap); b.deployment != nil {
 		b.Security = b.deployment.Security
 	}
+}
+
+// secured returns a context in which WaitReady authenticates as the admin user.
+func (b *testbed) secured() context.Context {
+	return peer.WithClientOptions(b.t.Context(), b.Security...)
 }
 
 // background runs a function whose context is canceled when the test ends.

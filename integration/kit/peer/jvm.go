@@ -6,9 +6,6 @@ import "os"
 var ServerJVM = []string{"-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
 	"-XX:+ExplicitGCInvokesConcurrent", "-XX:MaxInlineLevel=15"}
 
-// SmallJVM returns the JVM options that tests use by default. A benchmark that measures timeouts instead of speed can set them as Node.JVM.
-func (k *Kit) SmallJVM() []string { return k.small }
-
 // nodeJVM returns the default JVM options of a node or a Kafka Streams application. Tests favor fast startup and low memory usage, which would
 // understate Apache Kafka's performance, so every full benchmark run (KVORUM_BENCH) uses ServerJVM.
 func (k *Kit) nodeJVM() []string {

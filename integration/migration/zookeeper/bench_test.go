@@ -25,8 +25,8 @@ import (
 )
 
 // TestBenchMigration migrates the same Kafka 3.9.2 cluster under the same load twice: to Apache Kafka's controllers (KIP-866) and to kvorum's
-// controllers. It prints the results for both, which docs/reference/benchmarks.md records. All measurements are taken externally and in the same way
-// for both, through clients of the brokers and through ZooKeeper. Run it with `make bench-migration`; it takes about 15 minutes.
+// controllers. It prints the results for both. All measurements are taken externally and in the same way for both, through clients of the brokers and
+// through ZooKeeper. It needs KVORUM_BENCH=1 and KVORUM_PEERS=required, and takes about 15 minutes.
 func TestBenchMigration(t *testing.T) {
 	testtier.Manual(t, "KVORUM_BENCH")
 	kit := peer.Require(t, peer.V39)
