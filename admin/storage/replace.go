@@ -135,9 +135,13 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 	}
 	plan.NewDirectoryID = meta.DirectoryID
 	metadata := filepath.Join(r.MetadataLogDir, nodedir.MetadataDir)
-	if _, err := nodedir.ReadIdentity(metadata); errors.Is(err, nodedir.ErrNotFormatted) {
+	switch identity, err := nodedir.ReadIdentity(metadata); {
+	case errors.Is(err, nodedir.ErrNotFormatted):
 		plan.lostMetadataLog = true
 		return localdir.CheckNoMetadataLog(metadata)
+	case err == nil && len(identity.Bootstrap) > 0:
+		// A directory that was formatted for the cluster's first start can be a copy of the lost one, whose identity must not return without its votes.
+		plan.lostMetadataLog = localdir.CheckNoMetadataLog(metadata) == nil
 	}
 	return nil
 }

@@ -17,13 +17,13 @@ func TestReplaceAMachine(t *testing.T) {
 		t.Fatalf("the runbook should have five blocks, to issue, start, wait, update the nodes and update the clients; it has %q", blocks)
 	}
 	n, oldHost := d.Nodes[1], d.Localize("10.0.0.2")
-	newHost := strings.TrimSuffix(oldHost, "2") + "4"
+	newHost := strings.TrimSuffix(oldHost, "2") + "5"
 	run := func(shell *cluster.Shell, block manual.Block) {
 		for _, c := range block.Commands {
 			if strings.HasPrefix(c.Line, "kvorum server ") {
 				n.Start(t)
 			} else {
-				shell.Must(d.ctx, strings.ReplaceAll(c.Line, "10.0.0.4", newHost))
+				shell.Must(d.ctx, strings.ReplaceAll(c.Line, "10.0.0.5", newHost))
 			}
 		}
 	}
@@ -64,4 +64,21 @@ func TestReplaceAMachine(t *testing.T) {
 	d.Await(d.ctx, "kvorum topic create without-3 --replicas 2 --timeout 5s; kvorum topic describe without-3 >/dev/null && echo created", "created")
 	d.Nodes[2].Start(t)
 	d.checkRecords()
+}
+
+// The README leaves each node's formatted directory on the workstation. A copy has the identity of the lost Raft replica, but none of its votes or records.
+func TestReplaceWithTheUnusedDirectoryFromTheWorkstation(t *testing.T) {
+	d := formatDisaster(t)
+	d.Must(d.ctx, "cp -a node-2/data unused")
+	d.Start(d.ctx)
+	d.produce()
+	n := d.Nodes[1]
+	n.Kill()
+	d.Must(d.ctx, "rm -r node-2/data && mv unused node-2/data")
+	d.On(n).Must(d.ctx, "kvorum storage replace-controller -c server.properties")
+	n.Start(t)
+	d.checkRecords()
+	if out := d.Must(d.ctx, "kvorum quorum status && kvorum cluster health"); strings.Contains(out, "corrupt") {
+		t.Errorf("the node rejoined as the lost replica:\n%s", out)
+	}
 }
