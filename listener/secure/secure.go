@@ -194,7 +194,7 @@ func (s *Server) checkOwnCertificate(m *material) error {
 func (s *Server) activate(m *material) {
 	s.current.Store(m)
 	s.reloadFailure.Store(nil)
-	s.log.Info("reloaded TLS certificates for new connections", "end", m.ends)
+	s.log.Info("reloaded TLS certificates for new connections", "expires", m.ends)
 	s.warnOnHostMismatch()
 }
 

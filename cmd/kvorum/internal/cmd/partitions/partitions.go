@@ -67,9 +67,9 @@ func balanceCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "balance", Short: "Balance replicas and leaders, drain a broker, or change the replication factor", Args: cobra.NoArgs,
 		Long: "Reassign partitions so that the brokers' replica counts differ by at most one, and likewise their\n" +
 			"preferred leader counts. With --by bytes, balance disk usage instead, to within about 5%. A\n" +
-			"partition is spread over more racks if possible, and never over fewer. The command warns if the plan\n" +
-			"would fill a disk beyond 90%. The topic configs kvorum.balancer.exclude and\n" +
-			"kvorum.balancer.leader.racks apply.\n\n" +
+			"partition is spread over more racks if possible, and over fewer only if a whole rack is drained.\n" +
+			"The command warns if the plan would fill a disk beyond 90%. The topic configs\n" +
+			"kvorum.balancer.exclude and kvorum.balancer.leader.racks apply.\n\n" +
 			"With --by goals, plan as the controller's balancer does, on any Kafka cluster: respect disk\n" +
 			"space, relieve disks that are more than 80% full, and tolerate counts within 10% of even. Network\n" +
 			"traffic is ignored.\n\n" +
