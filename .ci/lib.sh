@@ -110,7 +110,8 @@ unpack_debian() {
   mv "$to.new" "$to"
 }
 
-# install_kubernetes installs Helm and, on Linux, the programs of the cluster in integration/kit/kubernetes. docs/operate/kubernetes.md states these versions.
+# install_kubernetes installs Helm and, on Linux, the programs of the cluster in integration/kit/kubernetes.
+# docs/reference/helm-chart.md states these versions.
 install_kubernetes() {
   [[ $(uname) == Linux ]] || { install_conda kubernetes helm kubernetes-helm=4.2; return; }
   PATH=$PATH:/usr/sbin install nft nftables && install pgrep procps && install openssl openssl &&

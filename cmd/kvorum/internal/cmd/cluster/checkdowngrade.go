@@ -39,7 +39,7 @@ func checkDowngradeCommand() *cobra.Command {
 				return err
 			}
 			if report.Safe && out.IsTable() {
-				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %s is safe: the cluster uses no feature that this release lacks.\n"+
+				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %[1]s is safe: the cluster uses no feature that %[1]s lacks.\n"+
 					"Start any stopped broker with the current release first, so that it removes the marks that refuse a downgrade.\n", report.Release)
 				return nil
 			}

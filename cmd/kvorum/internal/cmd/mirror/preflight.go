@@ -49,8 +49,8 @@ func runPreflight(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, cha
 		warnf(cmd, "%s", text)
 	}
 	if slices.ContainsFunc(p.Findings, func(f mirror.Finding) bool { return f.Kind == mirror.TopicExists }) {
-		warnf(cmd, "some selected topics already exist here; if the source has mirrored them from this cluster, do not delete them, but run "+
-			"`kvorum mirror reverse` against the source")
+		warnf(cmd, "some selected topics already exist here and will not be copied: exclude them with --exclude-topics; if the source has mirrored them "+
+			"from this cluster, do not delete them, but run `kvorum mirror reverse` against the source")
 	}
 	if output.Structured(cmd) {
 		return p, nil
