@@ -149,6 +149,11 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 // Format formats the directory according to the plan and sets plan.NewDirectoryID.
 func (r *Replace) Format(plan *ReplacePlan) error {
 	if plan.lostMetadataLog {
+		lock, err := r.format(plan).lock() // A running node would keep using the identity that is replaced.
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
 		return r.format(plan).writeIdentity(filepath.Join(r.MetadataLogDir, nodedir.MetadataDir), plan.NewDirectoryID)
 	}
 	if !plan.Format {

@@ -1,11 +1,14 @@
 package quorum
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
+	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
 )
 
 // TestReplaceAMachine follows the runbook on the README's cluster.
@@ -75,7 +78,15 @@ func TestReplaceWithTheUnusedDirectoryFromTheWorkstation(t *testing.T) {
 	n := d.Nodes[1]
 	n.Kill()
 	d.Must(d.ctx, "rm -r node-2/data && mv unused node-2/data")
-	d.On(n).Must(d.ctx, "kvorum storage replace-controller -c server.properties")
+	const replace, identity = "kvorum storage replace-controller -c server.properties", "cat data/__cluster_metadata-0/kvorum.node"
+	before := d.On(n).Must(d.ctx, identity)
+	lock, err := vfs.Default.Lock(filepath.Join(n.DataDir(), nodedir.LockFile))
+	d.NoError(err)
+	if out, err := d.On(n).Run(d.ctx, replace); err == nil || d.On(n).Must(d.ctx, identity) != before {
+		t.Errorf("the command should fail without a change while the directory is in use:\n%s", out)
+	}
+	d.NoError(lock.Close())
+	d.On(n).Must(d.ctx, replace)
 	n.Start(t)
 	d.checkRecords()
 	if out := d.Must(d.ctx, "kvorum quorum status && kvorum cluster health"); strings.Contains(out, "corrupt") {
