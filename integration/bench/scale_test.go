@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
@@ -47,7 +48,8 @@ func measureScale(t *testing.T, s side, partitions int) {
 		dataWorkload{partitions: int32(partitions / 10)}.open(t, c)
 	}
 	noteDuration(t, s, row("creation, until each has acknowledged a record"), time.Since(started))
-	c.awaitISRs()
+	active := c.ActiveController(t.Context())
+	c.awaitISRs(active)
 	syncDisks()
 	noteIdle(t, s, row("idle CPU usage of the busiest node"), idleCores(t, c.processes()...)...)
 	noteMeanRSS(t, c, row("RSS per node"))
@@ -57,12 +59,12 @@ func measureScale(t *testing.T, s side, partitions int) {
 	})
 	noteLatency(t, s, row("produce latency at 200 records/s"), slices.Concat(rounds[s]...))
 
-	victim := (slices.Index(c.Nodes, c.ActiveController(t.Context())) + 1) % len(c.Nodes)
+	victim := (slices.Index(c.Nodes, active) + 1) % len(c.Nodes)
 	server := c.servers[victim]
 	noteDuration(t, s, row("node killed, until each partition that it led has acknowledged a record"), c.failOver(t, c.Nodes[victim].ID, server))
 	started = time.Now()
 	server.Start(t)
-	c.awaitISRs()
+	c.awaitISRs(active)
 	noteDuration(t, s, row("restart of that node, until every ISR is complete"), time.Since(started))
 }
 
@@ -81,17 +83,22 @@ func (c securedCluster) failOver(t *testing.T, id int32, server cluster.Server) 
 	return time.Since(killed)
 }
 
-// awaitISRs waits until every replica is in sync.
-func (c securedCluster) awaitISRs() {
-	client := c.NewClient(kgo.MetadataMinAge(10 * time.Millisecond))
+// awaitISRs waits until every replica is in sync according to one node. A node that has just restarted could respond from outdated metadata.
+func (c securedCluster) awaitISRs(witness *cluster.Node) {
+	client := c.NewClient(kgo.SeedBrokers(witness.Client))
 	defer client.Close()
 	c.Eventually("every ISR is complete", func(ctx context.Context) error {
-		topics, err := kadm.NewClient(client).ListTopics(ctx)
-		topics.EachPartition(func(p kadm.PartitionDetail) {
-			if err == nil && len(p.ISR) < len(p.Replicas) {
-				err = fmt.Errorf("the ISR of %s-%d is %v", p.Topic, p.Partition, p.ISR)
+		response, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, client.SeedBrokers()[0])
+		if err != nil {
+			return err
+		}
+		for _, topic := range response.Topics {
+			for _, p := range topic.Partitions {
+				if len(p.ISR) < len(p.Replicas) {
+					return fmt.Errorf("the ISR of %s-%d is %v", *topic.Topic, p.Partition, p.ISR)
+				}
 			}
-		})
-		return err
+		}
+		return nil
 	})
 }

@@ -52,6 +52,9 @@ func apacheProperties(p map[string]string, dir string) map[string]string {
 		p["listener.name.clients."+mechanism+".sasl.jaas.config"] = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 	}
 	p["ssl.cipher.suites"] = "TLS_AES_128_GCM_SHA256" // Go prefers this suite, and Java a slower one.
+	// The kernel sizes kvorum's socket buffers. Apache Kafka's fixed defaults hold about one packet of the loopback interface, which cuts its throughput with
+	// small batches by more than half.
+	p["socket.send.buffer.bytes"], p["socket.receive.buffer.bytes"], p["replica.socket.receive.buffer.bytes"] = "-1", "-1", "-1"
 	// These are Apache Kafka's defaults, which package peer lowers.
 	p["offsets.topic.num.partitions"], p["transaction.state.log.num.partitions"], p["group.initial.rebalance.delay.ms"] = "50", "50", "3000"
 	return p
