@@ -83,22 +83,29 @@ func (p *Progress) Next() string {
 		if len(p.AwaitedControllers) == 0 {
 			return "controllers: reading the state of ZooKeeper"
 		}
-		return fmt.Sprintf("operator: start %s with zookeeper.metadata.migration.enable=true", Nodes("controller", p.AwaitedControllers))
+		return fmt.Sprintf("operator: start %s with zookeeper.metadata.migration.enable=true and the other configs that kvorum migrate plan lists",
+			Nodes("controller", p.AwaitedControllers))
 	case driver.WaitForBrokers.String():
 		if len(p.AwaitedBrokers) == 0 {
 			return "controllers: waiting for brokers in ZooKeeper"
 		}
-		return fmt.Sprintf("operator: restart %s with zookeeper.metadata.migration.enable=true, one at a time", Nodes("broker", p.AwaitedBrokers))
+		return fmt.Sprintf("operator: restart %s in migration mode, one at a time, with the file from kvorum migrate broker-config --to migration",
+			Nodes("broker", p.AwaitedBrokers))
 	case driver.WaitForStart.String():
-		return "operator: all brokers have registered; run kvorum migrate start (required by kvorum.migration.start=command)"
+		return "operator: all brokers have registered; run kvorum migrate start --execute (required by kvorum.migration.start=command)"
 	case driver.BecomeController.String(), driver.Copying.String(), driver.Syncing.String():
 		return "controllers: claiming ZooKeeper and copying the metadata"
 	case driver.DualWrite.String():
 		if len(p.ZooKeeperMode) > 0 {
-			return fmt.Sprintf("operator: restart %s in KRaft mode, one at a time, or roll back with kvorum migrate rollback", Nodes("broker", p.ZooKeeperMode))
+			rollback := "run kvorum migrate rollback --execute"
+			if len(p.KRaftMode) > 0 {
+				rollback = fmt.Sprintf("first restart %s in migration mode", Nodes("broker", p.KRaftMode))
+			}
+			return fmt.Sprintf("operator: restart %s in KRaft mode, one at a time, with the file from kvorum migrate broker-config --to apache-kraft; "+
+				"to roll back instead, %s", Nodes("broker", p.ZooKeeperMode), rollback)
 		}
-		return "operator: when you are ready, run kvorum migrate finalize; after that, returning to ZooKeeper requires kvorum migrate restore and a full cluster " +
-			"shutdown"
+		return "operator: when you are ready, run kvorum migrate finalize --execute; after that, returning to ZooKeeper requires kvorum migrate restore " +
+			"and a full cluster shutdown"
 	case driver.KRaft.String():
 		if p.ZooKeeper == "" {
 			return "none: the migration is complete"
@@ -107,10 +114,10 @@ func (p *Progress) Next() string {
 	case driver.RollingBack.String():
 		return "controllers: returning control of ZooKeeper to the brokers"
 	case driver.RolledBack.String():
-		return "operator: stop the controllers, restart the brokers with their config files from before migration mode, and empty and reformat the " +
-			"controllers' directories before the next attempt"
+		return "operator: stop the controllers and remove them from the profile, restart the brokers with their config files from before migration mode, " +
+			"and empty and reformat the controllers' directories before the next attempt"
 	case driver.Stopped.String():
-		return "operator: fix the reported problem, then run kvorum migrate resume"
+		return "operator: fix the reported problem, then run kvorum migrate resume --execute"
 	}
 	return "unknown: this release does not recognize the state"
 }

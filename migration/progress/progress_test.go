@@ -41,3 +41,25 @@ func TestLogName(t *testing.T) {
 		}
 	}
 }
+
+func TestNextStepCanBeFollowedLiterally(t *testing.T) {
+	one, two := []kafka.BrokerID{1}, []kafka.BrokerID{2}
+	for _, c := range []struct {
+		state driver.State
+		p     Progress
+		want  string
+	}{
+		{driver.WaitForQuorum, Progress{AwaitedControllers: []kafka.NodeID{3000}}, "kvorum migrate plan"},
+		{driver.WaitForBrokers, Progress{AwaitedBrokers: one}, "kvorum migrate broker-config --to migration"},
+		{driver.WaitForStart, Progress{}, "kvorum migrate start --execute"},
+		{driver.DualWrite, Progress{ZooKeeperMode: one}, "--to apache-kraft; to roll back instead, run kvorum migrate rollback --execute"},
+		{driver.DualWrite, Progress{ZooKeeperMode: one, KRaftMode: two}, "to roll back instead, first restart broker 2 in migration mode"},
+		{driver.DualWrite, Progress{KRaftMode: two}, "kvorum migrate finalize --execute"},
+		{driver.Stopped, Progress{}, "kvorum migrate resume --execute"},
+	} {
+		c.p.State = c.state.String()
+		if next := c.p.Next(); !strings.Contains(next, c.want) || len(c.p.KRaftMode) > 0 && strings.Contains(next, "migrate rollback") {
+			t.Errorf("%s: got %q, want %q", c.state, next, c.want)
+		}
+	}
+}
