@@ -1,12 +1,16 @@
 package main
 
 import (
+	"context"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/listener"
+	"kvorum/protocol"
 )
 
 // TestBrokerConfig checks what `migrate broker-config` prints, writes and refuses.
@@ -82,6 +86,31 @@ func TestMigrateUsesProfileAndCredentials(t *testing.T) {
 	} {
 		if r := sh.kvorum(t, append([]string{"migrate"}, strings.Fields(c.args)...)...); r.code == exit.OK || !strings.Contains(r.stderr, c.want) {
 			t.Errorf("kvorum migrate %s: got %+v, want %q", c.args, r, c.want)
+		}
+	}
+}
+
+func TestVerifyReportsAFinalizedMigration(t *testing.T) {
+	t.Parallel()
+	h := protocol.NewHandlers[listener.Handler](protocol.Controller)
+	h.Bind(protocol.KeyDescribeMigration, func(_ context.Context, r *listener.Request) (listener.Response, error) {
+		resp := r.Response().(*protocol.DescribeMigrationResponse)
+		resp.Progress = []byte(`{"active":true,"state":"KRAFT_MODE","log":"post-migration"}`)
+		return listener.Reply(resp), nil
+	})
+	l, err := listener.New(t.Context(), listener.Config{Name: "CONTROLLER", Addr: "127.0.0.1:0", Handlers: h,
+		Budget: listener.NewBudget(listener.DefaultBudget), Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.Serve(context.WithoutCancel(t.Context()))
+	t.Cleanup(func() { _ = l.Close(context.Background()) })
+	sh, controller := newShell(t), l.Addr().String()
+	sh.done(t, "profile", "create", "prod", "-b", freeAddress(t), "--controllers", controller)
+	for _, flags := range []string{"", "--profile prod", "--bootstrap-controller " + controller} {
+		r := sh.kvorum(t, strings.Fields("migrate verify "+flags)...)
+		if r.code != exit.Failure || !strings.Contains(r.stderr, "finalized, so there is nothing to verify") || strings.Contains(r.stderr, "profile") {
+			t.Errorf("verify %s: %+v", flags, r)
 		}
 	}
 }

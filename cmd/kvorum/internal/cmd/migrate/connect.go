@@ -2,14 +2,20 @@ package migrate
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/migration/driver"
+	migrating "kvorum/migration/progress"
 )
+
+var errFinalized = errors.New("the migration is finalized, so there is nothing to verify: the controllers no longer write to ZooKeeper")
 
 // connect is like load, for the commands that also query the brokers and controllers from the flags or the profile. The current profile may describe
 // a different cluster than ZooKeeper, so unless a flag selects the profile, it applies only if the cluster IDs match.
@@ -37,7 +43,7 @@ func (f *migrateFlags) connect(cmd *cobra.Command) error {
 	switch {
 	case err == nil:
 		f.Migration = m
-	case implicit:
+	case implicit && !errors.Is(err, errFinalized):
 		output.Fprintln(cmd.ErrOrStderr(), "kvorum: not using the current profile:", output.Preformatted(advice.Message(err)))
 	default:
 		return err
@@ -61,6 +67,12 @@ func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (admin.Migrati
 		return m, nil
 	}
 	m.ControllerAccess = &w.Controllers
+	if f.rejectFinalized {
+		// If this request fails, the command's own requests report the cause.
+		if p, _, err := migrate.Progress(cmd.Context(), w.Controllers); err == nil && p.Log == migrating.LogName(driver.PostMigration) {
+			return m, errFinalized
+		}
+	}
 	if locate {
 		if m.ZooKeeper, err = m.LocateZooKeeper(cmd.Context()); err != nil {
 			return m, fmt.Errorf("cannot find ZooKeeper; specify its address with --zookeeper HOST:PORT: %w", err)

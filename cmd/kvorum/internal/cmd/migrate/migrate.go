@@ -55,6 +55,8 @@ type migrateFlags struct {
 	secretFile    string
 	commandConfig string
 	nodes         connect.ControllerFlags // -b, --profile and -X
+	// rejectFinalized makes connect return errFinalized if the controllers report a finalized migration.
+	rejectFinalized bool
 }
 
 // add adds the flags for connecting to ZooKeeper, the brokers and the controllers.
@@ -340,7 +342,7 @@ func preflightCommand() *cobra.Command {
 					Findings []migration.Finding `json:"findings"`
 				}{len(stops) == 0, stops, p.Findings}, nil)
 			} else {
-				printFindings(cmd, p.Findings)
+				printPreflight(cmd, p.Findings, stops)
 			}
 			if err == nil && len(stops) > 0 {
 				err = blockedError(stops)
@@ -353,6 +355,14 @@ func preflightCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&brokers, "to-kvorum-brokers", false, "also fail on features that kvorum brokers do not support")
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
+}
+
+// printPreflight prints the findings, and the verdict if none of them blocks the migration. Otherwise, blockedError is the verdict.
+func printPreflight(cmd *cobra.Command, findings, stops []migration.Finding) {
+	printFindings(cmd, findings)
+	if len(stops) == 0 {
+		output.Fprintln(cmd.OutOrStdout(), "\npreflight passed: no finding blocks the migration")
+	}
 }
 
 // blockedError returns the error for the findings that block a migration.

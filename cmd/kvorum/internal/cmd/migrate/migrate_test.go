@@ -132,3 +132,16 @@ func TestAllowedFindingsAreNotShownAsBlockers(t *testing.T) {
 		t.Errorf("got %q, want %q", &out, want)
 	}
 }
+
+func TestPreflightEndsWithItsVerdict(t *testing.T) {
+	note, blocker := migration.Finding{Check: "a", Severity: migration.Note}, migration.Finding{Check: "b", Severity: migration.Blocker}
+	for _, stops := range [][]migration.Finding{nil, {blocker}} {
+		var out strings.Builder
+		cmd := preflightCommand()
+		cmd.SetOut(&out)
+		printPreflight(cmd, append([]migration.Finding{note}, stops...), stops)
+		if passed := strings.HasSuffix(out.String(), "preflight passed: no finding blocks the migration\n"); passed != (stops == nil) {
+			t.Errorf("%d blocking findings: printed %q", len(stops), &out)
+		}
+	}
+}

@@ -77,8 +77,9 @@ func (f *migrateFlags) runPreflight(cmd *cobra.Command, allow []string) error {
 	if err != nil {
 		return err
 	}
-	printFindings(cmd, plan.Findings)
-	if stops := plan.Stops(false, allow); len(stops) > 0 {
+	stops := plan.Stops(false, allow)
+	printPreflight(cmd, plan.Findings, stops)
+	if len(stops) > 0 {
 		return blockedError(stops)
 	}
 	return nil

@@ -36,6 +36,7 @@ func verifyCommand() *cobra.Command {
 			"  kvorum migrate verify --zookeeper zk1:2181/kafka --metadata /var/lib/kvorum/controller\n" +
 			"  kvorum migrate verify --zookeeper zk1:2181 --metadata DIR --password-encoder-secret-file secret -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.rejectFinalized = f.ZooKeeper+f.config == "" // A ZooKeeper that a flag specifies is always compared.
 			load := f.connect
 			if path != "" {
 				load = f.load
