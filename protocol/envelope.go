@@ -107,7 +107,7 @@ func innerCost(body []byte) int {
 // envelope returns that error instead, which makes the broker rediscover the controller and retry.
 func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
-	if HasNotController(body) {
+	if HasNotController(body) || needsRedirect(inner, body) {
 		resp.ErrorCode = int16(errcode.NotController)
 		return resp
 	}
@@ -115,6 +115,13 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 	body.SetVersion(inner.Version)
 	resp.ResponseData = appendResponse(nil, inner.CorrelationID, body)
 	return resp
+}
+
+// needsRedirect reports whether a standby controller has rejected DescribeQuorum, whose error is NOT_LEADER_OR_FOLLOWER. An Apache Kafka broker would keep
+// forwarding to that controller (RequestChannel.Request.shouldReturnNotController). A kvorum broker follows the active controller by itself, and returns the
+// error, so that a health check need not wait for a timeout.
+func needsRedirect(inner *Request, body kmsg.Response) bool {
+	return inner.ForwardID == ForwardID{} && body.Key() == kmsg.DescribeQuorum.Int16() && hasError(reflect.ValueOf(body), errcode.NotLeaderOrFollower)
 }
 
 // HasNotController reports whether a response contains NOT_CONTROLLER at any depth.

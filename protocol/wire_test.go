@@ -197,6 +197,18 @@ func TestSealEnvelope(t *testing.T) {
 	}
 }
 
+func TestStandbyControllerRedirectsDescribeQuorumOfApacheKafkaBrokers(t *testing.T) {
+	for id, want := range map[ForwardID]errcode.Code{{}: errcode.NotController, {1}: errcode.None} {
+		inner := request(t, kmsg.NewPtrDescribeQuorumRequest())
+		inner.ForwardID = id
+		resp := inner.Response().(*kmsg.DescribeQuorumResponse)
+		resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Partitions: []kmsg.DescribeQuorumResponseTopicPartition{{ErrorCode: int16(errcode.NotLeaderOrFollower)}}}}
+		if got := errcode.Code(SealEnvelope(inner, resp).ErrorCode); got != want {
+			t.Errorf("forward ID %v: the envelope has %v, want %v", id, got, want)
+		}
+	}
+}
+
 func TestHandlers(t *testing.T) {
 	h := NewHandlers[string](Controller)
 	h.Bind(63, "heartbeat")

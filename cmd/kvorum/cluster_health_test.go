@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -118,21 +117,4 @@ func TestRecommendedCommandsGetTheConnectionOptions(t *testing.T) {
 	if got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-}
-
-func TestBrokerThatForwardsToAFormerLeaderIsNotAnOutage(t *testing.T) {
-	t.Parallel()
-	c := kvorumtest.StartCluster(t, 1)
-	awaitHealth(t, c.Bootstrap, func(h *admin.Health) bool { return h.Healthy })
-	// Like an Apache Kafka broker, this broker keeps forwarding to a standby controller until another kind of request redirects it.
-	redirected, elected := false, atomic.Bool{}
-	c.Inject(kvorumtest.Fault{Error: kerr.NotLeaderForPartition, Match: func(req kmsg.Request) bool {
-		redirected = redirected || elected.Load() && req.Key() == kmsg.ListPartitionReassignments.Int16()
-		return !redirected && req.Key() == kmsg.DescribeQuorum.Int16()
-	}})
-	if r := kvorum(t, "cluster", "health", "-b", c.Bootstrap); r.code != exit.Unhealthy || !strings.Contains(r.stdout, "no controller is active") {
-		t.Errorf("without an active controller: %+v", r)
-	}
-	elected.Store(true)
-	done(t, "cluster", "health", "-b", c.Bootstrap)
 }

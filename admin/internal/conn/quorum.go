@@ -152,11 +152,6 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	if err == nil {
 		err = CheckQuorum(resp)
 	}
-	if !controllers && errcode.CodeOf(err) == errcode.NotLeaderOrFollower && redirect(ctx, node, timeout) {
-		if resp, err = SendTo[*kmsg.DescribeQuorumResponse](ctx, node, timeout, req); err == nil {
-			err = CheckQuorum(resp)
-		}
-	}
 	if err != nil && ctx.Err() == nil {
 		err = notActive(resp, err, controllers, address)
 		if !controllers && withoutQuorum(ctx, address, more...) {
@@ -167,21 +162,6 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 		return nil, nil, fmt.Errorf("describe the quorum at %s: %w", address, err)
 	}
 	return resp, found, nil
-}
-
-// redirectTimeout limits the delay that redirect adds if no controller is active.
-const redirectTimeout = time.Second
-
-// redirect makes a broker look up the active controller again, and reports whether the broker has responded.
-//
-// An Apache Kafka broker forwards requests to the same controller until that controller disconnects or returns NOT_CONTROLLER
-// (NodeToControllerRequestThread.handleResponse). A kvorum standby controller returns NOT_LEADER_OR_FOLLOWER for DescribeQuorum, but NOT_CONTROLLER for
-// ListPartitionReassignments, which is read-only and requires the same permission.
-func redirect(ctx context.Context, broker *Node, timeout time.Duration) bool {
-	req := kmsg.NewPtrListPartitionReassignmentsRequest()
-	req.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{} // nil would list all reassignments
-	_, err := SendTo[*kmsg.ListPartitionReassignmentsResponse](ctx, broker, min(timeout, redirectTimeout), req)
-	return err == nil
 }
 
 // notActive converts err to a NoController if that is its cause. The node at address has just responded, or a node that responded has reported it as

@@ -89,7 +89,8 @@ func selectedApplications(t *testing.T) []application {
 		{name: "java", title: "Java", start: startJava},
 		{name: "java-tuned", title: "Java, short timeouts", start: startJava, configs: cmp.Or(os.Getenv("KVORUM_JAVA_CONFIGS"), tunedJava)},
 		{name: "librdkafka", title: "librdkafka", start: startLibrdkafka},
-		{name: "librdkafka-tuned", title: "librdkafka, short timeouts", start: startLibrdkafka, configs: cmp.Or(os.Getenv("KVORUM_LIBRDKAFKA_CONFIGS"), tunedLibrdkafka)},
+		{name: "librdkafka-tuned", title: "librdkafka, short timeouts", start: startLibrdkafka,
+			configs: cmp.Or(os.Getenv("KVORUM_LIBRDKAFKA_CONFIGS"), tunedLibrdkafka)},
 		franzApplication, saramaApplication,
 	}
 	var names []string
