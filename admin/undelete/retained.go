@@ -14,7 +14,6 @@ import (
 
 	"kvorum/admin/advice"
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/bounded/jsondoc"
@@ -57,7 +56,24 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 		group.Go(func() error {
 			address := kafka.HostPort(b.Host, uint16(b.Port))
 			a.ExpectBroker(b.NodeID, address)
-			retained[i], failed[i] = queryBroker(ctx, a, b.NodeID, address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
+			if b.IsFenced { // It may be hung, and the query would then use up the whole timeout.
+				if _, failed[i] = a.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDeletedTopics); failed[i] != nil {
+					return nil
+				}
+			}
+			resp, err := a.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, subject, document))
+			if err == nil {
+				body := resp.(*protocol.DocumentResponse)
+				if err = conn.DocumentError(body); err == nil {
+					err = jsondoc.Decode(body.Document, &retained[i])
+				}
+			}
+			if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // A broker closes the connection if it does not know a request.
+				if serves, unknown := a.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDeletedTopics); unknown == nil && !serves {
+					err = errRetainsNothing
+				}
+			}
+			failed[i] = err
 			return nil
 		})
 	}
@@ -85,32 +101,6 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 		t.evaluate()
 	}
 	return k, nil
-}
-
-// queryBroker sends a DeletedTopics request to one broker, unless the broker runs Apache Kafka, which logs an unknown API key as an error.
-func queryBroker(ctx context.Context, a conn.Access, id int32, address string, req *protocol.DocumentRequest) (logs []logdirs.RetainedLog, _ error) {
-	resp, err := a.QueryBrokerIfServed(ctx, address, req)
-	if err != nil {
-		return nil, err
-	}
-	if resp == nil { // A kvorum broker from before 0.9.0 can serve the request without listing it. Only its configs distinguish it from Apache Kafka.
-		if configs := rawconfigs.ConfigsOf(ctx, &conn.Cluster{Access: a}, id, address, "broker.id", restoreWindowKey); configs["broker.id"] != "" &&
-			configs[restoreWindowKey] == "" {
-			return nil, errRetainsNothing
-		}
-		body, err := a.QueryNode(ctx, "broker", address, req)
-		if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // A broker closes the connection if it does not know a request.
-			return nil, errRetainsNothing
-		} else if err != nil {
-			return nil, err
-		}
-		resp = body.(*protocol.DocumentResponse)
-	}
-	if err := conn.DocumentError(resp); err != nil {
-		return nil, err
-	}
-	err = jsondoc.Decode(resp.Document, &logs)
-	return logs, err
 }
 
 // maxRetainedPartitions is the largest partition count that is accepted from a broker's report.
