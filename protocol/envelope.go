@@ -118,8 +118,8 @@ func SealEnvelope(inner *Request, body kmsg.Response) *kmsg.EnvelopeResponse {
 }
 
 // needsRedirect reports whether a standby controller has rejected DescribeQuorum, whose error is NOT_LEADER_OR_FOLLOWER. An Apache Kafka broker would keep
-// forwarding to that controller (RequestChannel.Request.shouldReturnNotController). A kvorum broker follows the active controller by itself, and returns the
-// error, so that a health check need not wait for a timeout.
+// forwarding to that controller (RequestChannel.Request.shouldReturnNotController). A broker that sends a forward ID follows the active controller by itself,
+// and returns the error, so that a health check need not wait for a timeout.
 func needsRedirect(inner *Request, body kmsg.Response) bool {
 	return inner.ForwardID == ForwardID{} && body.Key() == kmsg.DescribeQuorum.Int16() && hasError(reflect.ValueOf(body), errcode.NotLeaderOrFollower)
 }
