@@ -135,7 +135,11 @@ func (c *backgroundCluster) run(t *testing.T, job backgroundJob) (p period, byte
 		time.Sleep(pollInterval)
 	}
 	p.to = time.Now()
-	return p, float64(job.progress()-first) / p.to.Sub(p.from).Seconds()
+	bytesPerSecond = float64(job.progress()-first) / p.to.Sub(p.from).Seconds()
+	if job.progress() < c.closedBytes() && bytesPerSecond < 1e6 { // The scheduler's minimum is higher, so this figure must not be published.
+		t.Fatalf("the work on %s has stalled or never began: %.0f bytes/s after the first %d bytes", job.topic, bytesPerSecond, first)
+	}
+	return p, bytesPerSecond
 }
 
 // fill creates a partition on the given number of brokers, and writes c.bytes to it. Three segments hold all but the last few records.
