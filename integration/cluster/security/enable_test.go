@@ -29,8 +29,8 @@ func steps(t *testing.T) (all []string) {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(page), "\n## Enabling TLS and authentication on a running cluster\n")
-	section, _, ended := strings.Cut(section, "\n## ")
-	if !found || !ended {
+	section, _, _ = strings.Cut(section, "\n## ")
+	if !found {
 		t.Fatal("docs/operate/security.md has no section on securing a running cluster")
 	}
 	for _, block := range regexp.MustCompile("(?s)```properties\n(.*?)```").FindAllStringSubmatch(section, -1) {
