@@ -39,6 +39,9 @@ func lines(t *testing.T, name string) []string {
 
 var scopesOf = map[string]Scope{"node": ScopeNode, "dynbroker": ScopeCluster, "topic": ScopeTopic, "group": ScopeGroup, "client-metrics": ScopeClientMetrics}
 
+// saferDefaults are the defaults that deliberately differ from Apache Kafka's.
+var saferDefaults = map[string]string{"flush.messages": "1", "log.flush.interval.messages": "1"}
+
 // TestRegistryMatchesApacheKafka compares every config definition with Apache Kafka's ConfigDef.
 func TestRegistryMatchesApacheKafka(t *testing.T) {
 	seen := make(map[*Key]bool)
@@ -66,6 +69,9 @@ func TestRegistryMatchesApacheKafka(t *testing.T) {
 		want := slices.Delete(slices.Clone(f[2:]), 2, 3) // kvorum does not record the importance
 		if want[2] == "non-null string" {
 			want[2] = ""
+		}
+		if safer, ok := saferDefaults[f[1]]; ok {
+			want[1] = "=" + safer
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s config %s:\n got %q\nwant %q", f[0], f[1], got, want)
@@ -249,6 +255,9 @@ func TestDescribeMatchesApacheKafka(t *testing.T) {
 			// kvorum does not reproduce this quirk: after a dynamic update, Apache Kafka reports the default as the value, although a synonym holds the
 			// effective value.
 			*want.Value = "100"
+		}
+		if safer, ok := saferDefaults[want.Name]; ok {
+			*want.Value, want.Synonyms[0][1] = safer, safer
 		}
 		a, _ := json.Marshal(r)
 		b, _ := json.Marshal(want)

@@ -313,6 +313,9 @@ func TestEveryValueIsRead(t *testing.T) {
 		if name == BalancerExclude || name == BalancerLeaderRacks {
 			continue // read through BalancerTopicOf
 		}
+		if name == FlushBeforeAck {
+			continue // read through flush.messages
+		}
 		if unread := topicKeys[i].Effect == Ignored; literal[name] == unread {
 			t.Errorf("topic config %s: read = %v, marked as ignored = %v", name, literal[name], unread)
 		}

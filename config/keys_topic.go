@@ -14,8 +14,9 @@ var topicKeys = table(ScopeTopic, []Key{
 		Doc:      "Maximum random jitter subtracted from segment.ms, so that segments do not all roll at the same time."},
 	{Name: "segment.index.bytes", Type: Int, Default: is("10485760"), Valid: atLeast(4), Fallback: nodeKey("log.index.size.max.bytes"),
 		Doc: "Maximum size of a segment's index."},
-	{Name: "flush.messages", Type: Long, Default: is("9223372036854775807"), Valid: atLeast(1),
-		Fallback: nodeKey("log.flush.interval.messages"), Doc: "Number of records after which the log is fsynced."},
+	{Name: flushMessages, Type: Long, Default: is("1"), Valid: atLeast(1), Fallback: nodeKey("log.flush.interval.messages"),
+		Doc: "Number of records after which the log is fsynced. With 1, every record is on disk before it is acknowledged. If it is not set, it is " +
+			"unlimited for a topic that has a flush.ms or " + FlushBeforeAck + "=false."},
 	{Name: "flush.ms", Type: Long, Default: is("9223372036854775807"), Valid: atLeast(0),
 		Fallback: nodeKey("log.flush.interval.ms", "log.flush.scheduler.interval.ms"), Doc: "Time after which the log is fsynced."},
 	{Name: "retention.bytes", Type: Long, Default: is("-1"), Fallback: nodeKey("log.retention.bytes"),
@@ -90,6 +91,9 @@ var topicKeys = table(ScopeTopic, []Key{
 	{Name: "unclean.recovery.strategy", Type: String, Default: is("Balanced"), Valid: oneOf("None", "Balanced", "Aggressive"),
 		Fallback: nodeKey("unclean.recovery.strategy"), OnlyIfSet: true,
 		Doc: "Recovery strategy to use if unclean.recovery.manager.enabled is true on the controllers. " + recoveryDoc},
+	{Name: FlushBeforeAck, Type: Boolean, Default: is("true"), Fallback: nodeKey(LogFlushBeforeAck), OnlyIfSet: true,
+		Doc: "If false, replicas acknowledge records from the page cache, as in Apache Kafka, and a power loss on all replicas can lose them. It overrides " +
+			"flush.messages, unless that is set at a more specific level."},
 	{Name: BalancerExclude, Type: Boolean, Default: is("false"), OnlyIfSet: true,
 		Doc: "Keeps the balancer from moving the topic's replicas and leaders. Replicas still move off lost and decommissioned brokers."},
 	{Name: BalancerLeaderRacks, Type: List, Default: is(""), Valid: listOf(emptyAllowed), OnlyIfSet: true,

@@ -109,7 +109,11 @@ func (l Layers) flag(name string) bool { return l.value(nodeIndex[name]).Bool }
 
 // Topic returns the effective value and the source of a topic config, given the topic's own configs. It panics if name is not a topic config.
 func (l Layers) Topic(configs map[string]string, name string) (Value, Source) {
-	return l.resolve(topicIndex, FromTopic, configs, name)
+	v, source := l.resolve(topicIndex, FromTopic, configs, name)
+	if name == flushMessages {
+		v.Int = l.effectiveFlushMessages(configs, v.Int, source)
+	}
+	return v, source
 }
 
 // Group is like Topic for group configs.
@@ -177,6 +181,10 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 			e.Synonyms = append(e.Synonyms, Synonym{k.Name, visibleValue(text, e.Sensitive), own})
 		} else {
 			text, _ = l.fallback(k)
+		}
+		if k.Name == flushMessages && !set {
+			v, _ := l.Topic(configs, k.Name)
+			text = v.String()
 		}
 		if len(k.Fallback) > 0 {
 			e.Synonyms = append(e.Synonyms, l.synonyms(k.Fallback[0].Name, e.Sensitive)...)

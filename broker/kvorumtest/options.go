@@ -64,6 +64,7 @@ func (o *options) node(m *member, controller string) (*config.Node, error) {
 		"share.coordinator.state.topic.num.partitions": "4",
 		"log.dirs": filepath.ToSlash(m.dir), "kvorum.disk.min.free.bytes": "0", "kvorum.disk.reserve.bytes": "0",
 	}
+	defaults[config.LogFlushBeforeAck] = "false" // A test's data does not outlive a power loss.
 	if o.multiBroker {
 		// Speed up controlled shutdown, which waits until the heartbeats of the other brokers show that they have seen it.
 		defaults["broker.heartbeat.interval.ms"] = "100"

@@ -193,6 +193,9 @@ func (w *pair) sync(t *testing.T) {
 			Records: len(data) > 0, Note: got.Note}, data); err != nil {
 			t.Fatal(err)
 		}
+		if err := p.Flush(); err != nil {
+			t.Fatal(err)
+		}
 		if len(data) == 0 && got.Diverging.Epoch == kafka.NoEpoch {
 			return
 		}

@@ -34,7 +34,10 @@ func testOptions(t testing.TB, fsys vfs.FS, dir string) Options {
 	}
 }
 
-func defaultConfig() LogConfig { return NewLogConfig(config.Layers{}, nil) }
+// defaultConfig returns the defaults of a topic that is not flushed, so that a test controls what is durable.
+func defaultConfig() LogConfig {
+	return NewLogConfig(config.Layers{}, map[string]string{config.FlushBeforeAck: "false"})
+}
 
 func mustOpen(t testing.TB, o Options) *Log {
 	t.Helper()

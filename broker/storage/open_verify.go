@@ -7,6 +7,7 @@ import (
 	"kvorum/broker/storage/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
 )
 
 // verify compares a log that was just loaded with its checkpoints and its segment list. It reports a loss before it
@@ -107,11 +108,23 @@ func (l *loader) headerShowsEpoch(c Corruption) bool {
 }
 
 // flushRecovered flushes a log with flush.messages=1 after recovery. A kill can leave records in the page cache that were still waiting for their flush.
+// It leaves the recovery point as it is, because the files that a later recovery point needs cannot be written on a full disk. It does not
+// touch partition.metadata either, from which the owner has yet to learn whether the log was replaced.
 func (l *loader) flushRecovered() error {
 	if l.config.Load().FlushMessages != 1 || l.RecoveryPoint() >= l.LogEnd() {
 		return nil
 	}
-	return l.Flush()
+	w := pendingWork{names: true}
+	all := *l.segments.Load()
+	for _, s := range all[max(floor(all, l.RecoveryPoint()), 0):] {
+		w.segments = append(w.segments, s)
+		w.sizes = append(w.sizes, s.size.Load())
+	}
+	err := l.syncPending(w)
+	if err == nil && l.dir.newDir {
+		err = vfs.SyncDir(l.dir.FS, l.dir.FS.PathDir(l.dir.Path))
+	}
+	return l.failFlush(err)
 }
 
 // adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.

@@ -26,7 +26,7 @@ func keyValues(pairs ...string) map[string]string {
 
 // onTieringBroker returns the config of a topic on a broker that has tiered storage enabled.
 func onTieringBroker(topic ...string) LogConfig {
-	return NewLogConfig(config.Layers{Static: keyValues("remote.log.storage.system.enable", "true")}, keyValues(topic...))
+	return NewLogConfig(config.Layers{Static: keyValues("remote.log.storage.system.enable", "true", config.LogFlushBeforeAck, "false")}, keyValues(topic...))
 }
 
 // tieredConfig returns the config of a tiered topic whose copied segments expire immediately. topic overrides it.

@@ -184,7 +184,7 @@ func TestCreatedTopicRecords(t *testing.T) {
 func TestCreateTopicsConfigsMatchApacheKafka(t *testing.T) {
 	const want = `cleanup.policy=compact/1 compression.gzip.level=-1/5 compression.lz4.level=9/5 compression.type=uncompressed/1 ` +
 		`compression.zstd.level=3/5 delete.retention.ms=86400000/5 errors.deadletterqueue.group.enable=false/5 ` +
-		`file.delete.delay.ms=60000/5 flush.messages=9223372036854775807/5 ` +
+		`file.delete.delay.ms=60000/5 flush.messages=1/5 ` +
 		`flush.ms=9223372036854775807/5 follower.replication.throttled.replicas=/5 index.interval.bytes=4096/5 ` +
 		`leader.replication.throttled.replicas=/5 local.retention.bytes=-2/5 local.retention.ms=-2/5 max.compaction.lag.ms=9223372036854775807/5 ` +
 		`max.decompressed.message.bytes=2147483639/5 ` +

@@ -25,6 +25,7 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/verify"
 	"kvorum/internal/clock"
+	"kvorum/broker/storage/wal"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testtier"
 	"kvorum/protocol/batch"
@@ -146,7 +147,7 @@ func versionKey(path string) string {
 func (x *ledger) files() (paths []string) {
 	for _, dir := range []string{"/a", ledgerDir} {
 		for _, name := range storagetest.ListAll(x.t, x.mem, dir) {
-			if path := dir + "/" + name; path != ledgerDir && name != ".lock" {
+			if path := dir + "/" + name; path != ledgerDir && name != ".lock" && name != wal.DirName {
 				paths = append(paths, path)
 			}
 		}

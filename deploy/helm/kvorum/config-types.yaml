@@ -166,6 +166,7 @@ kvorum.controller.max.inflight: integer
 kvorum.disk.min.free.bytes: integer
 kvorum.disk.reserve.bytes: integer
 kvorum.disk.stall.timeout.ms: integer
+kvorum.log.flush.before.ack: boolean
 kvorum.metadata.authors.enable: boolean
 kvorum.metadata.propagation.max.wait.ms: integer
 kvorum.metrics.groups.max: integer

@@ -41,6 +41,9 @@ func (f *devFlags) node() (*config.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.ephemeral {
+		properties = properties.With(config.Properties{{Name: config.LogFlushBeforeAck, Value: "false"}})
+	}
 	cfg, err := external.LoadNode(properties.With(overrides), "")
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -215,8 +216,8 @@ func (p *Replica) configure(source configSource) {
 	p.source = source
 	c := p.Broker.logConfigOf(source)
 	c.SegmentBytes, c.IndexIntervalBytes = deletionSegmentBytes, 256
-	if p.w.Plan.Flush {
-		c.FlushMessages = 1
+	if !p.w.Plan.Flush {
+		c.FlushMessages = math.MaxInt64
 	}
 	p.Log.SetConfig(c)
 	p.Log.ConfirmTopic()
