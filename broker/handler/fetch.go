@@ -39,6 +39,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 	replicates := (follower(req) >= 0 || isRepairCopy(req)) && c.mayReplicate()
 	plan, code := h.sessions.begin(req, c.owner(), replicates, h.steady.Ms(h.cfg.Clock.Now()))
 	offer, parks := protocol.OfferedParking(req)
+	flushTime := protocol.FlushTimeIn(req)
 	c.ReleaseFrame() // Only the values of tagged fields reference the frame, and the request may wait a long time.
 	if code != errcode.None {
 		res := req.ResponseKind().(*kmsg.FetchResponse)
@@ -47,7 +48,7 @@ func (h *Handlers) fetch(ctx context.Context, c *call) (listener.Response, error
 	}
 	f := fetchOp{
 		call: c, req: req, replicates: replicates, plan: plan, res: req.ResponseKind().(*kmsg.FetchResponse),
-		fetchLists: fetchListPool.Get().(*fetchLists),
+		flushTime: flushTime, fetchLists: fetchListPool.Get().(*fetchLists),
 	}
 	if parks && replicates {
 		f.offer = &offer
@@ -88,6 +89,7 @@ type fetchOp struct {
 	replicates bool // the sender is an authorized follower or repair copy
 	plan       fetchContext
 	offer      *protocol.ParkingOffer // nil unless a follower lets the request be parked
+	flushTime  time.Duration          // how long a follower needs to flush a response
 	res        *kmsg.FetchResponse
 	*fetchLists
 	rejected     []rejection
@@ -116,6 +118,7 @@ func (f *fetchOp) options() replica.FetchOptions {
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
 		_, o.Faulty = protocol.Tagged(&f.req.UnknownTags, protocol.TagDiskStalled)
+		o.FlushTime = f.flushTime
 	}
 	if o.Replica == replica.Consumer {
 		o.AllowFollower, o.Rack, o.Listener = f.req.Version >= 11, f.req.Rack, f.Listener

@@ -32,7 +32,9 @@ type FetchOptions struct {
 	Replica     kafka.BrokerID
 	BrokerEpoch kafka.BrokerEpoch
 	// Faulty is true if the follower has a fault that keeps it from joining an ISR.
-	Faulty    bool
+	Faulty bool
+	// FlushTime is how long the follower needs to flush a response.
+	FlushTime time.Duration
 	Isolation Isolation
 	// The fetch waits up to MaxWait for MinBytes. MaxBytes limits the response, but the first batch is returned regardless of its size unless
 	// HardMaxBytes is set (Fetch before v3).
@@ -411,6 +413,7 @@ func (p *Partition) recordFollowerFetch(o *FetchOptions, in *FetchPartition) {
 	low := p.leader.LowWatermark(start)
 	p.step(core.FollowerFetched{
 		ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: in.Offset, LogStart: in.LogStart, Full: in.MaxBytes == 0, Faulty: o.Faulty, NowMs: o.nowMs,
+		FlushMs: o.FlushTime.Milliseconds(),
 	})
 	if p.owner.lease.expired(o.nowMs) != nil {
 		p.commits.reached(in.Offset) // acks=1 writes wait for followers, and the high watermark may not advance

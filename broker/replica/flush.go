@@ -10,7 +10,7 @@ import (
 )
 
 // Flush returns when the appended records are as durable as flush.messages requires, and lets the high watermark pass them. It does no I/O for a topic
-// without that config. Errors are protocol errors.
+// that has opted out. Errors are protocol errors.
 func (p *Partition) Flush() error {
 	if !p.Log().FlushDue() {
 		return nil
@@ -36,8 +36,9 @@ func (p *Partition) flushed() {
 	p.step(core.Flushed{End: p.Log().FlushedEnd(), NowMs: p.owner.nowMs()})
 }
 
-// maxConcurrentFlushes limits the logs that one request flushes concurrently. Each waiting fsync occupies an OS thread.
-const maxConcurrentFlushes = 16
+// maxConcurrentFlushes limits the logs that one request flushes concurrently. Each waiting fsync occupies an OS thread. The first flush of a
+// new log takes several fsyncs in sequence, so a lower limit would stall the first writes to a large topic on a slow disk.
+const maxConcurrentFlushes = 128
 
 // flushable is a *Partition or a follower.Replica.
 type flushable interface {

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"kvorum/broker/storage"
@@ -91,7 +92,7 @@ func flushProduced(o ProduceOptions, out []ProduceResult) bool {
 	var due []*Partition
 	for i := range out {
 		if r := &out[i]; r.Err == nil && r.partition != nil && r.partition.Log().FlushDue() {
-			due = append(due, r.partition)
+			due = append(slices.Grow(due, len(out)-i), r.partition)
 		}
 	}
 	if len(due) == 0 {

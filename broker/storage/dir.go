@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/watched"
@@ -52,6 +54,8 @@ type partitionDir struct {
 	// appendWait and flushWait track the running append and the running calls of CompleteFlush. They are separate because appends to the page cache
 	// continue while an fsync hangs.
 	appendWait, flushWait watched.Wait
+	sharedWait            *watched.Wait // Options.SharedWait
+	disk                  *diskspace.Disk
 
 	// The remaining fields tell what is not durable yet. Log.appending guards them.
 
@@ -64,6 +68,7 @@ type partitionDir struct {
 func newPartitionDir(o Options) *partitionDir {
 	d := &partitionDir{
 		name: o.Files.FS().PathBase(o.Dir), partition: o.Partition, topicID: o.TopicID, files: o.Files, wal: o.WAL, logger: o.Logger, rebuilds: o.Rebuilds,
+		sharedWait: cmp.Or(o.SharedWait, new(watched.Wait)), disk: o.Disk,
 	}
 	if d.checkName = (Standalone{}).CheckDirName; o.Owner != nil {
 		d.checkName = o.Owner.CheckDirName
@@ -80,8 +85,15 @@ func newPartitionDir(o Options) *partitionDir {
 // file returns a handle for a file in the directory, without any file I/O.
 func (d *partitionDir) file(name string) *filecache.File { return d.files.FileIn(d.FS, d.At(name)) }
 
+// shared calls f, which waits for fsyncs that all logs of the log directory share. Each of them gets the full stall timeout.
+func (d *partitionDir) shared(f func() error) error {
+	return d.sharedWait.Through(d.disk, f, &d.appendWait, &d.flushWait)
+}
+
 // releaseWAL must succeed before the log's segments change other than by an append (see wal.WAL.Release).
-func (d *partitionDir) releaseWAL() error { return d.wal.Release(d.name) }
+func (d *partitionDir) releaseWAL() error {
+	return d.shared(func() error { return d.wal.Release(d.name) })
+}
 
 // create creates the directory of a new log, unless the log has done so. It never adopts a directory with the records of another log.
 func (d *partitionDir) create() error {
@@ -132,7 +144,12 @@ func (l *Log) recordTopicID() error {
 	if err := l.dir.create(); err != nil || !l.dir.newDir || l.dir.idSynced {
 		return err
 	}
-	if recorded, err := l.owner.RecordTopicID(); recorded || err != nil {
+	var recorded bool
+	err := l.dir.shared(func() (err error) {
+		recorded, err = l.owner.RecordTopicID()
+		return err
+	})
+	if recorded || err != nil {
 		return err
 	}
 	return l.dir.persistTopicID()

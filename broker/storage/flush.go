@@ -142,8 +142,7 @@ func (l *Log) syncPending(w pendingWork) error {
 		}
 	}
 	if w.newDir {
-		defer l.dir.flushWait.Restart()
-		return l.owner.SyncParent()
+		return l.dir.shared(l.owner.SyncParent)
 	}
 	return nil
 }

@@ -30,8 +30,8 @@ type dueFlush struct {
 type flushTarget struct {
 	end, flushTo kafka.Offset
 	commit       wal.Commit
-	// continued is false until an append has been due since the log was opened or truncated. The first one always needs a Flush, which also makes the
-	// directory entries and the earlier records durable.
+	// continued is false until an append has been due since the log was opened or truncated. The first one needs a Flush, which also makes the directory
+	// entries and the earlier records durable, unless the log was opened that way.
 	continued bool
 }
 
@@ -46,8 +46,9 @@ func (l *Log) noteAppend(s *segment, records []byte, r appendSummary, flushMessa
 	defer d.mu.Unlock()
 	var commit wal.Commit
 	var added bool
+	covered := d.continued && d.end == start || d.truncations == 0 && s.base < start && l.RecoveryPoint() == start
 	// While a truncation marker exists, the segment on disk may still have the removed batches after the position of this append.
-	if l.options.WAL != nil && flushMessages == 1 && d.continued && d.end == start && !l.truncation.exists() {
+	if l.options.WAL != nil && flushMessages == 1 && covered && !l.truncation.exists() {
 		commit, added = l.options.WAL.Add(&wal.Entry{Log: l.dir.name, TopicID: l.TopicID(), Segment: s.base, Position: s.size.Load(), Data: records})
 	}
 	if d.end, d.continued = r.last+1, true; added {
@@ -96,8 +97,6 @@ func (l *Log) CompleteFlush() error {
 		return nil
 	}
 	d := &l.due
-	l.dir.flushWait.Join(l.options.Disk)
-	defer l.dir.flushWait.Leave()
 	d.mu.Lock()
 	target, truncations := d.flushTarget, d.truncations
 	d.mu.Unlock()
@@ -105,7 +104,7 @@ func (l *Log) CompleteFlush() error {
 		return err
 	}
 	if l.RecoveryPoint() < target.end && target.commit != 0 {
-		if err := l.options.WAL.Sync(target.commit); err != nil {
+		if err := l.dir.sharedWait.Through(l.options.Disk, func() error { return l.options.WAL.Sync(target.commit) }); err != nil {
 			return l.failFlush(err)
 		}
 	}
@@ -126,6 +125,8 @@ func (l *Log) flushUpTo(to kafka.Offset) error {
 	if l.RecoveryPoint() >= to {
 		return nil
 	}
+	l.dir.flushWait.Join(l.options.Disk)
+	defer l.dir.flushWait.Leave()
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	if l.RecoveryPoint() >= to {

@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/watched"
 	"kvorum/protocol/errcode"
 )
 
@@ -73,6 +74,8 @@ type Options struct {
 	// WAL is the write-ahead log of the log directory. If it is set, an append never waits for the fsync that flush.messages requires, and the caller must
 	// call CompleteFlush. If it is nil, the append fsyncs the log's files before it returns.
 	WAL *wal.WAL
+	// SharedWait is the wait for the fsyncs of WAL and Owner, which must count as its progress. It may be nil.
+	SharedWait *watched.Wait
 }
 
 // Log is one partition on disk. It is safe for concurrent use. Appends and other modifications are serialized. Reads wait for neither appends nor

@@ -59,6 +59,7 @@ func (f *follower) fetch(e FollowerFetched, leaderEnd kafka.Offset) {
 	}
 	f.end, f.logStart, f.epoch = e.Offset, e.LogStart, e.BrokerEpoch
 	f.leaderEnd, f.fetchedAtMs = leaderEnd, e.NowMs
+	f.health.flushMs = e.FlushMs
 }
 
 // caughtUp reports whether the follower is at the log end offset, or has been within the allowed lag.

@@ -17,6 +17,8 @@ const (
 	// A follower leaves the ISR after minSlowSamples consecutive slow evaluations that span slowWindowMs.
 	minSlowSamples = 3
 	slowWindowMs   = 3000
+	// maxFlushMs is the longest flush of a follower that does not count toward its latency. A disk that is slower still is treated like a slow network.
+	maxFlushMs = 1500
 	// firstHoldDownMs is how long a follower stays out of the ISR after an early removal. The period doubles for each further removal, at most
 	// maxHoldDownDoublings times, until the follower has not been removed for holdDownResetMs.
 	firstHoldDownMs      = 10_000
@@ -35,6 +37,8 @@ type followerHealth struct {
 	// latencyMs is how long the follower took to replicate the sample, rounded up. It is 0 until then.
 	latencyMs int64
 	evaluated bool // latencyMs has been counted
+	// flushMs is how long the follower needs to flush a response, according to its last fetch.
+	flushMs int64
 	// slowSamples counts the consecutive slow evaluations since slowSinceMs. A sample that the follower still lacks counts each time.
 	slowSamples int
 	slowSinceMs int64
@@ -96,7 +100,7 @@ func (l *Leader) evaluateSample(nowMs int64) *Proposal {
 }
 
 // slowLimitMs returns the latency from which a follower is slow. A follower outside the leader's rack is compared only with other such followers, because
-// a distant replica is slow by design.
+// a distant replica is slow by design. So is a replica that flushes to a slow disk: a record can wait for the flush in progress, and then for its own.
 func (l *Leader) slowLimitMs(f *follower, elapsedMs int64) int64 {
 	fastestMs := elapsedMs
 	for _, other := range l.followers {
@@ -104,7 +108,7 @@ func (l *Leader) slowLimitMs(f *follower, elapsedMs int64) int64 {
 			fastestMs = min(fastestMs, other.health.latencyMs)
 		}
 	}
-	return max(l.slowMs, slowRatio*fastestMs)
+	return max(l.slowMs, slowRatio*fastestMs) + 2*min(f.health.flushMs, maxFlushMs)
 }
 
 func (l *Leader) recordSlow(f *follower, nowMs int64) {

@@ -12,6 +12,8 @@ type timedLeader struct {
 	*Leader
 	state State
 	nowMs int64
+	// flush3Ms is the flush time that follower 3 reports.
+	flush3Ms int64
 }
 
 func newTimedLeader(change func(*State)) *timedLeader {
@@ -43,7 +45,9 @@ func (l *timedLeader) write(seconds int, latency2Ms, latency3Ms int64) {
 		l.step(Appended{End: l.End() + 1, NowMs: l.nowMs})
 		l.StartSample(l.nowMs)
 		l.step(fetch(2, l.End(), l.nowMs+latency2Ms))
-		l.step(fetch(3, l.End(), l.nowMs+latency3Ms))
+		third := fetch(3, l.End(), l.nowMs+latency3Ms)
+		third.FlushMs = l.flush3Ms
+		l.step(third)
 		l.nowMs += 500
 		l.step(EvaluateSample{NowMs: l.nowMs})
 	}
@@ -70,6 +74,16 @@ func TestSlowFollowerStaysOutUntilItIsFast(t *testing.T) {
 	}
 	l.write(6, 2, 2)
 	l.wantISR(t, 1, 2, 3)
+}
+
+func TestTheFlushesOfAFollowerDoNotCountAsLatency(t *testing.T) {
+	l := newTimedLeader(func(*State) {})
+	l.flush3Ms = 200
+	l.write(20, 2, 400)
+	l.wantISR(t, 1, 2, 3)
+	l.flush3Ms = 20
+	l.write(4, 2, 400)
+	l.wantISR(t, 1, 2)
 }
 
 func TestSlowFollowerThatMustStay(t *testing.T) {

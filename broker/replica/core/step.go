@@ -39,7 +39,9 @@ type FollowerFetched struct {
 	Full bool
 	// Faulty is true if the follower has a stalled disk or the leader cannot reach it. The controller would remove it from the ISR again.
 	Faulty bool
-	NowMs  int64
+	// FlushMs is how long the follower needs to flush a response.
+	FlushMs int64
+	NowMs   int64
 }
 
 // ImageChanged reports that a new image changed the partition or the brokers of its replicas. Self is still the leader.

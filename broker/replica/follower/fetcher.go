@@ -56,6 +56,8 @@ type fetcher struct {
 	parkFor     time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
 	activeUntil time.Time                // no fetch is parked before this time
 	sweepAt     time.Time                // next time at which all partitions are checked
+	// flushTimes are the durations of the last two flushes, which is how many a record can wait for.
+	flushTimes [2]time.Duration
 	// missedOffsets is true if a replica has ignored the log start offset and the high watermark in a response. Only a new session repeats them.
 	missedOffsets bool
 	// jitter shortens the backoff. It is between 0 and 1, and changes with each fetch, so the partitions that fail in one response are retried in one request.

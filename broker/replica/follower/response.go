@@ -59,7 +59,9 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		f.keepPolling()
 	}
 	if len(unflushed) > 0 {
+		start := f.client.Clock.Now()
 		f.set.flush(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
+		f.flushTimes = [2]time.Duration{f.flushTimes[1], f.client.Clock.Now().Sub(start)}
 	}
 	for _, o := range outside { // handled last, because another request reuses the response buffer
 		if err := f.handleOutOfRange(ctx, o.state, o.note); err != nil {

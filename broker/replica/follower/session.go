@@ -69,6 +69,7 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	if c.Faults != nil && c.Faults.DiskStalled() {
 		req.UnknownTags.Set(protocol.TagDiskStalled, nil)
 	}
+	protocol.SetFlushTime(req, max(f.flushTimes[0], f.flushTimes[1]))
 	return req, wait
 }
 

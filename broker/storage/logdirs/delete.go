@@ -55,7 +55,7 @@ func (e *logEntry) checkpointed() bool {
 // syncRenamed fsyncs the log directories and removes the renamed logs from their checkpoints and inventories.
 func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
 	for parent, logs := range renamed {
-		if err := parent.sync(d.o.FS); err != nil {
+		if err := parent.sync(); err != nil {
 			err = fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err)
 			d.diskError(parent, err)
 			errs = append(errs, err)

@@ -22,6 +22,7 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/internal/vfs/watched"
 	"kvorum/protocol/errcode"
 )
 
@@ -185,6 +186,10 @@ type directory struct {
 
 	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
+	// shared is the file system for the fsyncs that all logs wait for: those of the directory, the inventory and the write-ahead log. They count as
+	// progress for sharedWait.
+	shared     vfs.FS
+	sharedWait watched.Wait
 
 	wal *wal.WAL // nil if the directory failed at startup
 	// walCorrupt is true if a part of the write-ahead log was unreadable at startup. noLostWrites is set by AssumeNoLostWrites.
@@ -242,6 +247,7 @@ func Open(o Options) (*Dirs, error) {
 	online := 0
 	for _, where := range o.Directories {
 		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
+		dir.shared = watched.Wrap(o.FS, dir.disk, &dir.sharedWait)
 		dir.manifest = manifest.New(o.FS, where.Path)
 		d.dirs = append(d.dirs, dir)
 		err := where.Err

@@ -21,7 +21,7 @@ func (d *Dirs) openInventory(dir *directory, names []string, checkpoints ...chec
 	if d.o.Lost == nil {
 		return nil
 	}
-	inv, existed, err := readInventory(d.o.FS, dir.Path)
+	inv, existed, err := readInventory(dir.shared, dir.Path)
 	if err != nil {
 		return err
 	}

@@ -18,9 +18,9 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// watched is a log directory on the real file system with loss detection. Its partition has segments at offsets 0, 10,
+// lossWatch is a log directory on the real file system with loss detection. Its partition has segments at offsets 0, 10,
 // 20 and 30, and ends at offset 40.
-type watched struct {
+type lossWatch struct {
 	*Dirs
 	t        *testing.T
 	root     string
@@ -30,8 +30,8 @@ type watched struct {
 
 var watchedPartition = part("orders", 0)
 
-func newWatched(t *testing.T) *watched {
-	w := &watched{t: t, root: t.TempDir()}
+func newWatched(t *testing.T) *lossWatch {
+	w := &lossWatch{t: t, root: t.TempDir()}
 	w.start()
 	t.Cleanup(func() { w.stop(false) })
 	l := mustCreate(t, w.Dirs, watchedPartition)
@@ -43,14 +43,14 @@ func newWatched(t *testing.T) *watched {
 	return w
 }
 
-func (w *watched) must(err error) {
+func (w *lossWatch) must(err error) {
 	w.t.Helper()
 	if err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *watched) start() {
+func (w *lossWatch) start() {
 	o := dirsOptions(w.t, vfs.Default, w.root)
 	o.Lost = func(_ kafka.TopicPartition, loss storage.Loss) { w.losses = append(w.losses, loss) }
 	o.Vanished = func(p kafka.TopicPartition) { w.vanished = append(w.vanished, p) }
@@ -58,7 +58,7 @@ func (w *watched) start() {
 }
 
 // stop shuts down cleanly, or closes the files without writing anything, as a kill does.
-func (w *watched) stop(clean bool) {
+func (w *lossWatch) stop(clean bool) {
 	if clean {
 		w.must(w.Close(1))
 		return
@@ -71,16 +71,16 @@ func (w *watched) stop(clean bool) {
 	w.must(w.unlock())
 }
 
-func (w *watched) log() *storage.Log { return mustGet(w.t, w.Dirs, watchedPartition) }
+func (w *lossWatch) log() *storage.Log { return mustGet(w.t, w.Dirs, watchedPartition) }
 
-func (w *watched) dir() string { return filepath.Join(w.root, watchedPartition.String()) }
+func (w *lossWatch) dir() string { return filepath.Join(w.root, watchedPartition.String()) }
 
-func (w *watched) segment(base kafka.Offset) string {
+func (w *lossWatch) segment(base kafka.Offset) string {
 	return filepath.Join(w.dir(), fmt.Sprintf("%020d.log", base))
 }
 
 // removeSegments removes all files of the segments.
-func (w *watched) removeSegments(bases ...kafka.Offset) {
+func (w *lossWatch) removeSegments(bases ...kafka.Offset) {
 	for _, base := range bases {
 		for _, suffix := range []string{".log", ".index", ".timeindex", ".snapshot"} {
 			w.must(os.RemoveAll(filepath.Join(w.dir(), fmt.Sprintf("%020d%s", base, suffix))))
@@ -88,7 +88,7 @@ func (w *watched) removeSegments(bases ...kafka.Offset) {
 	}
 }
 
-func (w *watched) truncateBy(base kafka.Offset, bytes int64) {
+func (w *lossWatch) truncateBy(base kafka.Offset, bytes int64) {
 	info, err := os.Stat(w.segment(base))
 	w.must(err)
 	w.must(os.Truncate(w.segment(base), info.Size()-bytes))
@@ -118,16 +118,16 @@ func TestMissingLastSegmentsAreALoss(t *testing.T) {
 
 // TestShortSegmentsAfterAKill checks which evidence applies to a middle segment when no checkpoint has the log's recovery point.
 func TestShortSegmentsAfterAKill(t *testing.T) {
-	empty := func(w *watched) { w.must(os.Truncate(w.segment(10), 0)) }
+	empty := func(w *lossWatch) { w.must(os.Truncate(w.segment(10), 0)) }
 	for name, c := range map[string]struct {
 		flushed        bool
-		damage         func(*watched)
+		damage         func(*lossWatch)
 		end, intactEnd kafka.Offset
 	}{
 		"an empty flushed segment is corrupt":     {flushed: true, damage: empty, end: 40, intactEnd: 10},
 		"an empty unflushed segment ends the log": {damage: empty, end: 10, intactEnd: 10},
 		"lost writes before a missing segment are corrupt too": {
-			damage: func(w *watched) { empty(w); w.removeSegments(20) }, end: 40, intactEnd: 10,
+			damage: func(w *lossWatch) { empty(w); w.removeSegments(20) }, end: 40, intactEnd: 10,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -243,10 +243,10 @@ func TestALogThatEndsBeforeItsStartOffsetOpensEmpty(t *testing.T) {
 }
 
 func TestAMissingDirectoryIsExpected(t *testing.T) {
-	for name, stop := range map[string]func(*watched){
-		"clean shutdown":           func(w *watched) { w.stop(true) },
-		"kill before a checkpoint": func(w *watched) { w.stop(false) },
-		"written by an earlier release": func(w *watched) {
+	for name, stop := range map[string]func(*lossWatch){
+		"clean shutdown":           func(w *lossWatch) { w.stop(true) },
+		"kill before a checkpoint": func(w *lossWatch) { w.stop(false) },
+		"written by an earlier release": func(w *lossWatch) {
 			w.stop(true)
 			w.must(os.Remove(filepath.Join(w.root, sidecar.Inventory.Name)))
 		},
@@ -278,12 +278,12 @@ func TestAnOlderCopyIsSuspectedAfterAKill(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("inode change times are read only on Linux")
 	}
-	for name, restore := range map[string]func(w *watched, backup string){
-		"new directory": func(w *watched, backup string) {
+	for name, restore := range map[string]func(w *lossWatch, backup string){
+		"new directory": func(w *lossWatch, backup string) {
 			w.must(os.RemoveAll(w.dir()))
 			w.must(os.CopyFS(w.dir(), os.DirFS(backup)))
 		},
-		"one file in place": func(w *watched, _ string) {
+		"one file in place": func(w *lossWatch, _ string) {
 			w.truncateBy(30, int64(len(storagetest.Records(2, 10, 0))))
 			w.must(os.Chtimes(w.segment(30), time.Time{}, time.Now().Add(-time.Second)))
 		},
@@ -316,17 +316,17 @@ func TestADirectoryRemovedAtRunTimeIsReported(t *testing.T) {
 }
 
 func TestTheBrokersOwnChangesAreNoLoss(t *testing.T) {
-	for name, change := range map[string]func(*watched, *storage.Log){
-		"nothing": func(*watched, *storage.Log) {},
-		"retention": func(w *watched, l *storage.Log) {
+	for name, change := range map[string]func(*lossWatch, *storage.Log){
+		"nothing": func(*lossWatch, *storage.Log) {},
+		"retention": func(w *lossWatch, l *storage.Log) {
 			_, err := l.Deletions().DeleteRecordsTo(25)
 			w.must(err)
 			w.must(removeOld(l))
 		},
-		"truncation":      func(w *watched, l *storage.Log) { w.must(l.TruncateTo(14)) },
-		"full truncation": func(w *watched, l *storage.Log) { w.must(l.TruncateFullyAndStartAt(100)) },
-		"compaction":      func(w *watched, l *storage.Log) { w.compact(l) },
-		"topic re-created": func(w *watched, l *storage.Log) {
+		"truncation":      func(w *lossWatch, l *storage.Log) { w.must(l.TruncateTo(14)) },
+		"full truncation": func(w *lossWatch, l *storage.Log) { w.must(l.TruncateFullyAndStartAt(100)) },
+		"compaction":      func(w *lossWatch, l *storage.Log) { w.compact(l) },
+		"topic re-created": func(w *lossWatch, l *storage.Log) {
 			w.must(l.Flush())
 			w.checkpointAll(checkpoint.RecoveryPoint)
 			w.checkpointAll(checkpoint.HighWatermark)
@@ -381,7 +381,7 @@ func TestInventorySurvivesTornLinesAndStaysSmall(t *testing.T) {
 }
 
 // compact merges the inactive segments. Their records have no keys, so none remains.
-func (w *watched) compact(l *storage.Log) {
+func (w *lossWatch) compact(l *storage.Log) {
 	config := l.Config()
 	config.Compact = true
 	l.SetConfig(config)

@@ -154,7 +154,7 @@ func (d *Dirs) dropFuture(p kafka.TopicPartition, kind dirKind) error {
 	if err := d.remove(f, renamed, func() (bool, error) { return d.closeAndRename(f, kind) }); err != nil || len(renamed) == 0 {
 		return err
 	}
-	if err := f.parent.sync(d.o.FS); err != nil {
+	if err := f.parent.sync(); err != nil {
 		err = fmt.Errorf("fsync log directory %s after a rename: %w", f.parent.Path, err)
 		d.diskError(f.parent, err)
 		return err
@@ -322,7 +322,7 @@ func (d *Dirs) renameDir(parent *directory, from, to string) error {
 		err = fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
 	}
 	if err == nil {
-		err = parent.sync(fs)
+		err = parent.sync()
 	}
 	if err != nil {
 		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)

@@ -13,7 +13,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
-		Logger: d.o.Logger, Disk: e.parent.disk, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
+		Logger: d.o.Logger, Disk: e.parent.disk, SharedWait: &e.parent.sharedWait, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
 		// The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
 		DetectLoss: d.o.Lost != nil,
 	}
@@ -75,7 +75,7 @@ func (o *logOwner) RecordTopicID() (bool, error) { return o.dirs.commitTopicID(o
 
 func (o *logOwner) SyncParent() error {
 	d, e := o.dirs, o.entry
-	if err := e.parent.sync(d.o.FS); err != nil || e.id.Load() == nil {
+	if err := e.parent.sync(); err != nil || e.id.Load() == nil {
 		return err
 	}
 	d.dropTopicIDs(e.parent, e)

@@ -411,7 +411,7 @@ func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 		d.diskError(parent, err)
 		return err
 	}
-	if err := parent.sync(fs); err != nil {
+	if err := parent.sync(); err != nil {
 		d.diskError(parent, fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err))
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 )
 
 // sync fsyncs the log directory. Concurrent callers share one fsync.
-func (dir *directory) sync(fs vfs.FS) error {
-	return dir.syncing.do(func() error { return vfs.SyncDir(fs, dir.Path) })
+func (dir *directory) sync() error {
+	return dir.syncing.do(func() error { return vfs.SyncDir(dir.shared, dir.Path) })
 }
 
 // groupSync lets concurrent callers share one fsync.

@@ -40,7 +40,7 @@ func (d *Dirs) commitTopicID(e *logEntry) (bool, error) {
 	if r == nil {
 		return false, nil
 	}
-	durable, err := dir.inventory.commitID(r, func() error { return dir.sync(d.o.FS) })
+	durable, err := dir.inventory.commitID(r, dir.sync)
 	if vfs.SyncFailed(err) {
 		return false, err
 	}

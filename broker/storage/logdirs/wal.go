@@ -31,7 +31,7 @@ func (d *Dirs) openWAL(dir *directory) error {
 		d.o.Logger.Info("replayed the write-ahead log", "path", dir.Path, "entries", r.Entries, "restored", r.Restored, "unmatched", r.Unmatched)
 	}
 	dir.wal = wal.New(wal.Options{
-		FS: d.o.FS, Dir: dir.Path, Random: d.o.Random,
+		FS: dir.shared, Dir: dir.Path, Random: d.o.Random,
 		Flush:  func(name string) bool { return d.flushNamed(dir, name) },
 		Failed: func(err error) { d.fail(dir, err) },
 	})

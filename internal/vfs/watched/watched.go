@@ -22,14 +22,17 @@ import (
 type Wait struct {
 	mu        sync.Mutex
 	waiters   int
-	operation diskspace.Operation // outstanding while waiters is positive
+	disk      *diskspace.Disk
+	suspended int                 // number of running calls of Through
+	operation diskspace.Operation // outstanding while waiters is positive and suspended is 0
 }
 
 // Join starts to wait for the disk, which may be nil. The caller must call Leave.
 func (w *Wait) Join(disk *diskspace.Disk) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.waiters++; w.waiters == 1 {
+	w.disk = disk
+	if w.waiters++; w.waiters == 1 && w.suspended == 0 {
 		w.operation = disk.Begin()
 	}
 }
@@ -42,12 +45,45 @@ func (w *Wait) Leave() {
 		w.operation.Restart()
 		return
 	}
+	w.end()
+}
+
+func (w *Wait) end() {
 	w.operation.End()
 	w.operation = diskspace.Operation{}
 }
 
-// Restart gives the waiters the full timeout again. It is needed only after an fsync that has not gone through the wrapped file system.
-func (w *Wait) Restart() {
+// Through calls f, whose fsyncs count as progress for w but not for the other waits. Those are suspended meanwhile, because f may need several fsyncs.
+func (w *Wait) Through(disk *diskspace.Disk, f func() error, others ...*Wait) error {
+	w.Join(disk)
+	defer w.Leave()
+	for _, other := range others {
+		other.suspend()
+	}
+	err := f()
+	for _, other := range others {
+		other.resume()
+	}
+	return err
+}
+
+func (w *Wait) suspend() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.suspended++
+	w.end()
+}
+
+func (w *Wait) resume() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.suspended--; w.suspended == 0 && w.waiters > 0 {
+		w.operation = w.disk.Begin()
+	}
+}
+
+// restart gives the waiters the full timeout again.
+func (w *Wait) restart() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.operation.Restart()
@@ -124,7 +160,7 @@ func (f *file) SyncData() error { return f.sync(f.File.SyncData) }
 func (f *file) sync(call func() error) error {
 	err := call()
 	for _, w := range f.view.waits {
-		w.Restart()
+		w.restart()
 	}
 	return err
 }

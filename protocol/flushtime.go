@@ -1,0 +1,31 @@
+package protocol
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// tagFlushTime is a tagged field of a follower's Fetch request. It holds the milliseconds, in 4 bytes, that the follower needs to flush a response.
+	tagFlushTime = 20031
+	// minFlushTime keeps the field out of the requests of followers with fast disks.
+	minFlushTime = 5 * time.Millisecond
+)
+
+// SetFlushTime tells the leader how long the follower's recent flushes have taken.
+func SetFlushTime(req *kmsg.FetchRequest, d time.Duration) {
+	if d >= minFlushTime {
+		req.UnknownTags.Set(tagFlushTime, binary.BigEndian.AppendUint32(nil, uint32(d.Milliseconds())))
+	}
+}
+
+// FlushTimeIn returns the duration that SetFlushTime has set, or 0.
+func FlushTimeIn(req *kmsg.FetchRequest) time.Duration {
+	value, _ := Tagged(&req.UnknownTags, tagFlushTime)
+	if len(value) < 4 {
+		return 0
+	}
+	return time.Duration(binary.BigEndian.Uint32(value)) * time.Millisecond
+}
