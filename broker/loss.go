@@ -19,21 +19,22 @@ type incarnations struct{ broker *Broker }
 func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
 	b := i.broker
 	switch {
-	case b.renewIncarnation(loss.Running):
+	case b.renewIncarnation(p.Topic, loss.Running):
 		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", loss.Reason)
 	case !loss.Suspected:
 		b.logger.Warn("a replica has lost records", "partition", p, "reason", loss.Reason)
 	}
 }
 
-// renewIncarnation makes the broker register as after an unclean shutdown, and reports whether that needed a new incarnation.
-func (b *Broker) renewIncarnation(served bool) bool {
+// renewIncarnation makes the broker register as after an unclean shutdown, and reports whether that needed a new incarnation. topic is the
+// topic that has lost records, or empty if that is unknown.
+func (b *Broker) renewIncarnation(topic string, served bool) bool {
 	fresh, err := kafka.RandomUUID(rand.Reader)
 	if err != nil {
 		b.fail(fmt.Errorf("generate an incarnation ID: %w", err))
 		return false
 	}
-	return b.registrar.RenewAfterLoss(b.incarnationFiles, fresh, served)
+	return b.registrar.RenewAfterLoss(b.incarnationFiles, fresh, topic, served)
 }
 
 // Registered implements replica.Incarnations.
@@ -41,6 +42,18 @@ func (i incarnations) Registered(im *image.Image) bool {
 	own := im.Broker(kafka.BrokerID(i.broker.cfg.Node.ID))
 	return own != nil && own.IncarnationID == i.broker.incarnationFiles.ID()
 }
+
+// Interim implements replica.Incarnations.
+func (i incarnations) Interim(im *image.Image) bool {
+	own := im.Broker(kafka.BrokerID(i.broker.cfg.Node.ID))
+	return i.broker.identity.Interim() && own != nil && own.Epoch == i.broker.identity.Previous
+}
+
+// MayHaveLost implements replica.Incarnations.
+func (i incarnations) MayHaveLost(topic string) bool { return i.broker.identity.MayHaveLost(topic) }
+
+// Unflushed implements replica.Incarnations.
+func (i incarnations) Unflushed(topics []string) { i.broker.incarnationFiles.RecordUnflushed(topics) }
 
 // registrationWatch is a publisher that calls found for every image that contains the broker's registration.
 type registrationWatch struct {

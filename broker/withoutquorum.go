@@ -84,21 +84,25 @@ func (g *imageCapture) Publish(_ *image.Changes, im *image.Image, _ replay.Manif
 // startsWithoutQuorum reports whether the broker must serve from its latest local image because no controller is available to confirm it. In either
 // case, it starts the registrar before it returns.
 func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
-	if !b.identity.Resumes() {
+	if !b.identity.Resumes() && !b.identity.Interim() {
 		b.waitReason.Store(&b.identity.Reason) // already logged by initIncarnation
 		b.registrar.Notify(core.Started{})
 		return false
 	}
 	own := b.ownRegistration(ctx)
 	if ok, reason := b.identity.Serves(own); !ok {
-		if b.identity.Outdated(own) && b.renewIncarnation(false) {
+		if b.identity.Outdated(own) && b.renewIncarnation("", false) {
 			b.logger.Warn("the incarnation file is older than the metadata log; registering again as after an unclean shutdown")
 		}
 		b.requireController(reason)
 		b.registrar.Notify(core.Started{})
 		return false
 	}
-	b.registrar.Notify(core.Resumed{Epoch: b.identity.Epoch})
+	if b.identity.Resumes() {
+		b.registrar.Notify(core.Resumed{Epoch: b.identity.Epoch})
+	} else {
+		b.registrar.Notify(core.Interim{Epoch: b.identity.Previous})
+	}
 	timer := time.NewTimer(controllerGrace)
 	defer timer.Stop()
 	var unreachable <-chan struct{} // nil on a combined node, whose local controller is always reachable

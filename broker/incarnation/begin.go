@@ -46,6 +46,12 @@ type Start struct {
 	// previous broker epoch.
 	Epoch    kafka.BrokerEpoch
 	Previous kafka.BrokerEpoch
+	// Doubt limits Previous to the records that were flushed: the broker may lack records of the topics in Unflushed, and unacknowledged records of any
+	// topic.
+	Doubt     Doubt
+	Unflushed Unflushed
+	// Leaving is true if the incarnation with the epoch Previous may have requested a controlled shutdown.
+	Leaving bool
 	// Reason is the reason the broker does not resume its previous registration. It is empty if the broker resumes.
 	Reason string
 }
@@ -53,36 +59,62 @@ type Start struct {
 // Resumes reports whether the broker resumes its previous incarnation without registering again.
 func (s Start) Resumes() bool { return s.Epoch != kafka.NoBrokerEpoch }
 
+// Interim reports whether the broker may serve its flushed logs under the registration with the epoch Previous, until a controller registers it.
+func (s Start) Interim() bool { return s.Doubt == MaybeRemounted && !s.Leaving }
+
 // Begin returns the identity with which a broker starts. fresh is the ID to use for a new incarnation, and enabled is the value of
 // kvorum.serve.without.quorum. The first matching rule applies:
 //
 //   - If the directories are not intact (see intactRecord), the broker starts as a new incarnation. It reports no previous epoch to the controllers
 //     unless the shutdown was clean.
+//   - If the page cache may be lost (see Doubt), the broker starts as a new incarnation, and reports the old epoch only for its flushed topics.
 //   - An incarnation that never received its epoch registers again with the same ID, because the controllers may already have registered it.
 //   - An incarnation that may have requested a controlled shutdown is not resumed, because the controllers would continue to shut it down. The new
 //     incarnation reports the old epoch as its previous epoch.
 //   - Any other incarnation is resumed.
 func Begin(enabled bool, dirs []Directory, fresh kafka.UUID) Start {
 	s := Start{ID: fresh, Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch}
-	if !enabled {
-		s.Previous, s.Reason = cleanEpoch(dirs), "kvorum.serve.without.quorum is disabled"
-		return s
-	}
 	m, why := intactRecord(dirs)
 	switch {
-	case m == nil:
+	case !enabled:
+		s.Previous, s.Reason = cleanEpoch(dirs), "kvorum.serve.without.quorum is disabled"
+	case m == nil && moved(dirs):
 		s.Reason = why
-		if !moved(dirs) {
-			s.Previous = cleanEpoch(dirs)
-		}
+	case m == nil:
+		s.Previous, s.Reason = cleanEpoch(dirs), why
+	default:
+		s.continueFrom(m, dirs)
+	}
+	return s
+}
+
+// continueFrom sets the identity for intact directories with the record m.
+func (s *Start) continueFrom(m *Record, dirs []Directory) {
+	if cleanEpoch(dirs) == kafka.NoBrokerEpoch { // A clean shutdown flushes every log.
+		s.Unflushed = unflushedIn(dirs)
+	}
+	s.Leaving = m.ShutdownRequested && !planted.Is(planted.ResumeLeaving)
+	s.Doubt, s.Reason = greatestDoubt(dirs)
+	switch {
+	case s.Doubt != NoDoubt && m.Epoch == kafka.NoBrokerEpoch:
+		s.Previous, s.Doubt = m.Previous, max(s.Doubt, m.Doubt)
+	case s.Doubt != NoDoubt:
+		s.Previous = m.Epoch
 	case m.Epoch == kafka.NoBrokerEpoch:
-		s.ID, s.Previous, s.Reason = m.ID, m.Previous, "the broker never received a response to its registration"
-	case m.ShutdownRequested && !planted.Is(planted.ResumeLeaving):
+		s.ID, s.Previous, s.Doubt, s.Reason = m.ID, m.Previous, m.Doubt, "the broker never received a response to its registration"
+	case s.Leaving:
 		s.Previous, s.Reason = m.Epoch, "the broker requested a controlled shutdown, and other brokers have taken over its partitions"
 	default:
 		s.ID, s.Epoch, s.Previous = m.ID, m.Epoch, m.Previous
 	}
-	return s
+	if s.Doubt != NoDoubt && (s.Unflushed.All || s.Previous == kafka.NoBrokerEpoch) {
+		s.Previous, s.Doubt = kafka.NoBrokerEpoch, NoDoubt
+	}
+}
+
+// Record returns what the broker records in a directory when it starts. The caller adds the directories and the place.
+func (s Start) Record() Record {
+	return Record{ID: s.ID, Epoch: s.Epoch, Previous: s.Previous, Doubt: s.Doubt, Unflushed: s.Unflushed, ShutdownRequested: s.Leaving}
 }
 
 // cleanEpoch returns the broker epoch under which all directories were shut down cleanly, or kafka.NoBrokerEpoch if there is no such epoch (KIP-966).
@@ -110,12 +142,15 @@ func moved(dirs []Directory) bool {
 
 // Intact reports whether the directories have everything that the previous process wrote, even without an fsync.
 func Intact(dirs []Directory) bool {
-	m, _ := intactRecord(dirs)
-	return m != nil
+	if m, _ := intactRecord(dirs); m == nil {
+		return false
+	}
+	doubt, _ := greatestDoubt(dirs)
+	return doubt == NoDoubt
 }
 
 // intactRecord returns the recorded identity if the directories are intact, meaning that all belong to one incarnation and none is missing anything
-// that this incarnation wrote. Otherwise it returns nil and the reason.
+// that this incarnation has fsynced. Otherwise it returns nil and the reason.
 func intactRecord(dirs []Directory) (*Record, string) {
 	var first *Record
 	for _, d := range dirs {
@@ -125,7 +160,8 @@ func intactRecord(dirs []Directory) (*Record, string) {
 		if first == nil {
 			first = d.Record
 		}
-		if m := d.Record; m.ID != first.ID || m.Epoch != first.Epoch || m.Previous != first.Previous || m.ShutdownRequested != first.ShutdownRequested {
+		if m := d.Record; m.ID != first.ID || m.Epoch != first.Epoch || m.Previous != first.Previous || m.Doubt != first.Doubt ||
+			m.ShutdownRequested != first.ShutdownRequested {
 			return nil, fmt.Sprintf("%s: directory belongs to incarnation %s with epoch %d, but %s belongs to %s with epoch %d", d.Path, m.ID, m.Epoch, dirs[0].Path,
 				first.ID, first.Epoch)
 		}
@@ -161,10 +197,6 @@ func (d *Directory) whyNotIntact() string {
 		return fmt.Sprintf("directory was shut down with broker epoch %d, and the broker's latest registration did not succeed", d.CleanEpoch)
 	case d.Clean:
 		return fmt.Sprintf("directory was shut down by another program, with broker epoch %d", d.CleanEpoch)
-	case m.Place.Boot != d.Place.Boot && !planted.Is(planted.ResumeAfterPowerLoss):
-		return "the machine rebooted without a clean shutdown of the broker, so data that was not fsynced is lost"
-	case m.Place.Namespace == d.Place.Namespace && m.Place.Mount != d.Place.Mount:
-		return "the file system was unmounted and remounted without a clean shutdown of the broker"
 	}
 	return ""
 }
@@ -176,20 +208,22 @@ func (p Place) sameFile(q Place) bool {
 
 // Outdated reports whether the resumed incarnation has requested a controlled shutdown. It records that first, so its file must be an older version.
 func (s Start) Outdated(r *Registration) bool {
-	return r != nil && r.ID == s.ID && r.InControlledShutdown
+	return r != nil && (r.ID == s.ID || s.Interim() && r.Epoch == s.Previous) && r.InControlledShutdown
 }
 
-// Serves reports whether a resumed broker may serve from an image that no controller has confirmed. r is the broker's registration in that image, or
+// Serves reports whether a resumed or interim broker may serve from an image that no controller has confirmed. r is the broker's registration in that image, or
 // nil if it has none. If ok is false, why is a human-readable reason.
 func (s Start) Serves(r *Registration) (ok bool, why string) {
 	switch {
-	case !s.Resumes():
+	case !s.Resumes() && !s.Interim():
 		return false, s.Reason
 	case planted.Is(planted.ServeUnregistered):
 		return true, ""
 	case r == nil:
 		return false, "the broker is not registered in its copy of the metadata log"
-	case r.ID != s.ID || r.Epoch != s.Epoch:
+	case s.Interim() && r.Epoch != s.Previous:
+		return false, fmt.Sprintf("the broker's copy of the metadata log has broker epoch %d, but the logs were written with epoch %d", r.Epoch, s.Previous)
+	case s.Resumes() && (r.ID != s.ID || r.Epoch != s.Epoch):
 		return false,
 			fmt.Sprintf("the broker's copy of the metadata log has incarnation %s with epoch %d, but the broker is %s with epoch %d", r.ID, r.Epoch, s.ID, s.Epoch)
 	case r.InControlledShutdown:

@@ -1,10 +1,14 @@
 package incarnation
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 )
 
 var (
@@ -16,7 +20,7 @@ var (
 
 // killed returns a directory in the state that kill -9 leaves it in.
 func killed(path string, id kafka.DirectoryID) Directory {
-	p := Place{Boot: "boot-1", Device: 7, Inode: 100, Born: 5, Namespace: "mnt:[1]", Mount: 20}
+	p := Place{Boot: "boot-1", Device: 7, Inode: 100, Born: 5, Mount: 20}
 	return Directory{Path: path, ID: id, Place: p, CleanEpoch: kafka.NoBrokerEpoch,
 		Record: &Record{ID: old, Epoch: 50, Previous: 30, Directories: []kafka.DirectoryID{dirA, dirB}, Place: p}}
 }
@@ -53,15 +57,13 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 		{"stopped without controlled shutdown, then rebooted", both(func(f *Directory) { clean(50)(f); f.Place.Boot, f.Place.Device = "boot-2", 8 }), old, 50, 30,
 			""},
 		{"killed during shutdown, one directory closed", two(func(a, _ *Directory) { clean(50)(a) }), old, 50, 30, ""},
-		{"killed in a container", both(func(f *Directory) { f.Place.Namespace, f.Place.Mount = "mnt:[2]", 33 }), old, 50, 30, ""},
 		{"never received its epoch", both(func(f *Directory) { f.Record.Epoch = none }), old, none, 30, "never received"},
 		{"controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Record.ShutdownRequested = true }), fresh, none, 50, "requested a controlled shutdown"},
 		{"killed after requesting controlled shutdown", both(func(f *Directory) { f.Record.ShutdownRequested = true }), fresh, none, 50,
 			"requested a controlled shutdown"},
-		{"power loss", both(func(f *Directory) { f.Place.Boot = "boot-2" }), fresh, none, none, "machine rebooted"},
+		{"power loss", both(func(f *Directory) { f.Place.Boot = "boot-2" }), fresh, none, 50, "machine rebooted"},
 		{"power loss after clean shutdown of one directory", two(func(a, b *Directory) { clean(50)(a); a.Place.Boot, b.Place.Boot = "boot-2", "boot-2" }),
-			fresh, none, none, "/b: the machine"},
-		{"remounted", two(func(a, _ *Directory) { a.Place.Mount = 21 }), fresh, none, none, "unmounted"},
+			fresh, none, 50, "/b: the machine"},
 		{"restored copy", two(func(a, _ *Directory) { a.Place.Inode = 101 }), fresh, none, none, "a copy"},
 		{"copy with the same inode", two(func(a, _ *Directory) { a.Place.Born = 6 }), fresh, none, none, "a copy"},
 		{"different device", two(func(a, _ *Directory) { a.Place.Device = 8 }), fresh, none, none, "a copy"},
@@ -101,6 +103,56 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 				t.Errorf("got reason %q, want %q", s.Reason, test.why)
 			}
 		})
+	}
+}
+
+// TestAnUnprovenRestartVouchesOnlyForFlushedTopics checks what the controllers learn, and whether the broker may serve until then.
+func TestAnUnprovenRestartVouchesOnlyForFlushedTopics(t *testing.T) {
+	const none = kafka.NoBrokerEpoch
+	remount := func(f *Directory) { f.Place.Mount++ }
+	lazy := func(f *Directory) { remount(f); f.Record.Unflushed.Topics = []string{"lazy"} }
+	for name, test := range map[string]struct {
+		change   func(*Directory)
+		previous kafka.BrokerEpoch
+		flushed  *protocol.FlushedLogs
+		interim  bool
+	}{
+		"another mount or namespace": {remount, 50, nil, true},
+		"no unique mount IDs":        {func(f *Directory) { f.Place.Mount, f.Record.Place.Mount = 0, 0 }, 50, nil, true},
+		"a topic has opted out":      {lazy, none, &protocol.FlushedLogs{Epoch: 50, Except: []string{"lazy"}}, true},
+		"the topics are unknown":     {func(f *Directory) { remount(f); f.Record.Unflushed.All = true }, none, nil, false},
+		"during a shutdown":          {func(f *Directory) { remount(f); f.Record.ShutdownRequested = true }, 50, nil, false},
+		"reboot":                     {func(f *Directory) { f.Place.Boot = "boot-2" }, none, &protocol.FlushedLogs{Epoch: 50, Rebooted: true}, false},
+		"a reboot is not forgotten": {
+			func(f *Directory) { remount(f); f.Record.Epoch, f.Record.Doubt = none, Rebooted }, none, &protocol.FlushedLogs{Epoch: 30, Rebooted: true}, false,
+		},
+		"a loss is not forgotten": {func(f *Directory) { remount(f); f.Record.Epoch, f.Record.Previous = none, none }, none, nil, false},
+	} {
+		dirs := both(test.change)
+		s, req := Begin(true, dirs, fresh), kmsg.NewPtrBrokerRegistrationRequest()
+		s.Report(req)
+		if s.ID != fresh || s.Resumes() || Intact(dirs) || kafka.BrokerEpoch(req.PreviousBrokerEpoch) != test.previous {
+			t.Errorf("%s: got %+v, which reports the previous epoch %d", name, s, req.PreviousBrokerEpoch)
+		}
+		if got, ok := protocol.FlushedLogsIn(req); ok != (test.flushed != nil) || ok && fmt.Sprint(got) != fmt.Sprint(*test.flushed) {
+			t.Errorf("%s: the registration states %+v, want %+v", name, got, test.flushed)
+		}
+		if serves, why := s.Serves(&Registration{ID: old, Epoch: 50, Same: true}); serves != test.interim {
+			t.Errorf("%s: Serves returned %t, %q", name, serves, why)
+		}
+		if serves, _ := s.Serves(&Registration{ID: old, Epoch: 40, Same: true}); serves {
+			t.Errorf("%s: the broker serves under another epoch", name)
+		}
+	}
+}
+
+func TestTooManyUnflushedTopicsCountAsAll(t *testing.T) {
+	var u Unflushed
+	for i := 0; !u.All; i++ {
+		if size := len((&Record{Unflushed: u}).Append(nil)); size > 2*maxUnflushedBytes {
+			t.Fatalf("the record has grown to %d bytes", size)
+		}
+		u = u.Union(Unflushed{Topics: []string{fmt.Sprintf("%0200d", i)}})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -19,6 +20,10 @@ type Record struct {
 	// Previous is the previous broker epoch that this incarnation reports in its registration (KIP-966): the epoch whose data is intact here, or
 	// kafka.NoBrokerEpoch.
 	Previous kafka.BrokerEpoch
+	// Doubt limits Previous as in Start. It is NoDoubt once the incarnation is registered.
+	Doubt Doubt
+	// Unflushed has the topics whose acknowledged records may be only in the page cache. It is durable before such a record is acknowledged.
+	Unflushed Unflushed
 	// ShutdownRequested is true if the broker may have requested a controlled shutdown.
 	ShutdownRequested bool
 	// Directories lists the directories that were online, including this one.
@@ -26,12 +31,22 @@ type Record struct {
 	Place       Place
 }
 
+// Register records the epoch that a controller has assigned. unflushed has the topics that the running process does not flush.
+func (m *Record) Register(epoch kafka.BrokerEpoch, unflushed Unflushed) {
+	if m.Doubt != NoDoubt {
+		m.Previous, m.Doubt = kafka.NoBrokerEpoch, NoDoubt
+	}
+	if m.Epoch == kafka.NoBrokerEpoch && m.Previous == kafka.NoBrokerEpoch { // The controllers no longer rely on what earlier processes have not flushed.
+		m.Unflushed = unflushed
+	}
+	m.Epoch, m.ShutdownRequested = epoch, false
+}
+
 // Place is the vfs.Place of the directory's meta.properties file, which is never rewritten.
 type Place struct {
 	Boot          string
 	Device, Inode uint64
 	Born          int64
-	Namespace     string
 	Mount         uint64
 }
 
@@ -39,7 +54,7 @@ type Place struct {
 func (p Place) Known() bool { return p.Boot != "" }
 
 // version is the file format version.
-const version = "1"
+const version = "2"
 
 // ErrCorrupt is wrapped by every error about the content of the file.
 var ErrCorrupt = errors.New("corrupt file")
@@ -56,21 +71,37 @@ func (m *Record) Append(dst []byte) []byte {
 	dst = fmt.Appendf(dst, "version=%s\nincarnation.id=%s\nbroker.epoch=%d\nprevious.broker.epoch=%d\nleaving=%t\ndirectories=%s\n",
 		version, m.ID, m.Epoch, m.Previous, m.ShutdownRequested, strings.Join(ids, ","))
 	p := m.Place
-	dst = fmt.Appendf(dst, "boot=%s\ndevice=%d\ninode=%d\nborn=%d\nnamespace=%s\nmount=%d\n", p.Boot, p.Device, p.Inode, p.Born, p.Namespace, p.Mount)
+	dst = fmt.Appendf(dst, "boot=%s\ndevice=%d\ninode=%d\nborn=%d\nmount=%d\n", p.Boot, p.Device, p.Inode, p.Born, p.Mount)
+	unflushed := strings.Join(m.Unflushed.Topics, ",")
+	if m.Unflushed.All {
+		unflushed = allTopics
+	}
+	dst = fmt.Appendf(dst, "doubt=%s\nunflushed=%s\n", doubtNames[m.Doubt], unflushed)
 	return fmt.Appendf(dst, "crc=%08x\n", crc32.Checksum(dst[from:], castagnoli))
 }
 
-// fields lists the keys in file order.
-var fields = [...]string{"version", "incarnation.id", "broker.epoch", "previous.broker.epoch", "leaving", "directories",
-	"boot", "device", "inode", "born", "namespace", "mount", "crc"}
+// allTopics stands for Unflushed.All. It is not a valid topic name.
+const allTopics = "*"
+
+// fieldsByFirstLine lists the keys of each version in file order.
+var fieldsByFirstLine = map[string][]string{
+	"version=1\n": {"version", "incarnation.id", "broker.epoch", "previous.broker.epoch", "leaving", "directories",
+		"boot", "device", "inode", "born", "namespace", "mount", "crc"},
+	"version=2\n": {"version", "incarnation.id", "broker.epoch", "previous.broker.epoch", "leaving", "directories",
+		"boot", "device", "inode", "born", "mount", "doubt", "unflushed", "crc"},
+}
 
 // Parse parses the content of the file. Any error wraps ErrCorrupt.
 func Parse(data []byte) (*Record, error) {
 	lines := strings.SplitAfter(string(data), "\n")
+	fields, ok := fieldsByFirstLine[lines[0]]
+	if !ok {
+		return nil, fmt.Errorf("%w: the first line is %.40q, expected version=%s", ErrCorrupt, lines[0], version)
+	}
 	if len(lines) != len(fields)+1 || lines[len(fields)] != "" {
 		return nil, fmt.Errorf("%w: found %d lines, expected %d", ErrCorrupt, len(lines)-1, len(fields))
 	}
-	values := map[string]string{}
+	values := map[string]string{"doubt": doubtNames[NoDoubt], "unflushed": allTopics} // Version 1 does not tell which topics were flushed.
 	for i, name := range fields {
 		value, ok := strings.CutPrefix(lines[i], name+"=")
 		if !ok {
@@ -82,9 +113,6 @@ func Parse(data []byte) (*Record, error) {
 	if values["crc"] != fmt.Sprintf("%08x", sum) {
 		return nil, fmt.Errorf("%w: stored checksum %s does not match computed checksum %08x", ErrCorrupt, values["crc"], sum)
 	}
-	if values["version"] != version {
-		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", ErrCorrupt, values["version"], version)
-	}
 	m, err := parseValues(values)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -93,7 +121,13 @@ func Parse(data []byte) (*Record, error) {
 }
 
 func parseValues(values map[string]string) (*Record, error) {
-	m := &Record{Place: Place{Boot: values["boot"], Namespace: values["namespace"]}}
+	doubt := slices.Index(doubtNames[:], values["doubt"])
+	if doubt < 0 {
+		return nil, fmt.Errorf("unknown doubt %.40q", values["doubt"])
+	}
+	topics := strings.FieldsFunc(values["unflushed"], func(r rune) bool { return r == ',' })
+	m := &Record{Place: Place{Boot: values["boot"]}, Doubt: Doubt(doubt)}
+	m.Unflushed = Unflushed{All: slices.Contains(topics, allTopics)}.Union(Unflushed{Topics: topics})
 	var errs [8]error
 	m.ID, errs[0] = kafka.ParseUUID(values["incarnation.id"])
 	m.ShutdownRequested, errs[1] = strconv.ParseBool(values["leaving"])

@@ -3,7 +3,10 @@ package incarnation
 import (
 	"bytes"
 	"errors"
+	"fmt"
+	"hash/crc32"
 	"reflect"
+	"strings"
 	"testing"
 
 	"kvorum/internal/kafka"
@@ -11,11 +14,11 @@ import (
 
 func sample() *Record {
 	return &Record{ID: old, Epoch: 50, Previous: kafka.NoBrokerEpoch, ShutdownRequested: true, Directories: []kafka.DirectoryID{dirA, dirB},
-		Place: Place{Boot: "8e1bfc7a-0f5c-4a33-9d43-a9a1f0b2d1c4", Device: 1 << 40, Inode: 77, Born: 1_700_000_000_123_456_789,
-			Namespace: "mnt:[4026531841]", Mount: 1 << 33}}
+		Place: Place{Boot: "8e1bfc7a-0f5c-4a33-9d43-a9a1f0b2d1c4", Device: 1 << 40, Inode: 77, Born: 1_700_000_000_123_456_789, Mount: 1 << 33},
+		Doubt: Rebooted, Unflushed: Unflushed{Topics: []string{"clicks", "logs"}}}
 }
 
-const sampleFile = `version=1
+const sampleFile = `version=2
 incarnation.id=AAAAAAAAAAAAAAAAAAAAAg
 broker.epoch=50
 previous.broker.epoch=-1
@@ -25,9 +28,21 @@ boot=8e1bfc7a-0f5c-4a33-9d43-a9a1f0b2d1c4
 device=1099511627776
 inode=77
 born=1700000000123456789
-namespace=mnt:[4026531841]
 mount=8589934592
+doubt=reboot
+unflushed=clicks,logs
 `
+
+func TestVersion1VouchesForNoTopic(t *testing.T) {
+	text := strings.NewReplacer("version=2", "version=1", "mount=", "namespace=mnt:[4026531841]\nmount=", "doubt=reboot\nunflushed=clicks,logs\n", "").
+		Replace(sampleFile)
+	want := sample()
+	want.Doubt, want.Unflushed = NoDoubt, Unflushed{All: true}
+	got, err := Parse(fmt.Appendf([]byte(text), "crc=%08x\n", crc32.Checksum([]byte(text), castagnoli)))
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("Parse returned %+v, %v", got, err)
+	}
+}
 
 func TestIncarnationFileRoundTrip(t *testing.T) {
 	data := sample().Append(nil)

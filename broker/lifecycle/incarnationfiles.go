@@ -28,11 +28,13 @@ type IncarnationFiles struct {
 	// start is the identity that the broker started with, or the one that replaced it after a loss.
 	start   incarnation.Start
 	renewed bool
+	// unflushed has the topics that this process does not flush. now.Unflushed also has those of earlier processes.
+	unflushed incarnation.Unflushed
 }
 
 // WriteIncarnationFiles records the broker's starting identity in each of its directories. It skips unusable directories.
 func WriteIncarnationFiles(fs vfs.FS, start incarnation.Start, found []incarnation.Directory, logger *slog.Logger) (*IncarnationFiles, error) {
-	m := &IncarnationFiles{fs: fs, logger: logger, start: start, now: incarnation.Record{ID: start.ID, Epoch: start.Epoch, Previous: start.Previous}}
+	m := &IncarnationFiles{fs: fs, logger: logger, start: start, now: start.Record()}
 	for _, d := range found {
 		if d.Unusable == "" {
 			m.dirs = append(m.dirs, d)
@@ -113,32 +115,51 @@ func (m *IncarnationFiles) removeFile(dir string) {
 func (m *IncarnationFiles) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
 	return m.write(func(now *incarnation.Record) {
 		if now.ID == id {
-			now.Epoch, now.ShutdownRequested = epoch, false
+			now.Register(epoch, m.unflushed)
 		}
 	})
 }
 
 // renew durably replaces the broker's identity if a loss requires that, and reports whether it did.
-func (m *IncarnationFiles) renew(fresh kafka.UUID, served bool) bool {
+func (m *IncarnationFiles) renew(fresh kafka.UUID, topic string, served bool) bool {
 	m.mu.Lock()
-	next, changed := m.start.AfterLoss(fresh, served)
+	next, changed := m.start.AfterLoss(fresh, topic, served)
 	m.start, m.renewed = next, m.renewed || changed
 	m.mu.Unlock()
 	if !changed {
 		return false
 	}
-	err := m.write(func(now *incarnation.Record) {
-		now.ID, now.Epoch, now.Previous, now.ShutdownRequested = next.ID, next.Epoch, next.Previous, false
+	m.writeOrRemove(func(now *incarnation.Record) {
+		now.ID, now.Epoch, now.Previous, now.Doubt, now.ShutdownRequested = next.ID, next.Epoch, next.Previous, next.Doubt, false
 	})
-	if err != nil { // Removing the files needs no disk space, and also makes the next start unclean.
-		m.logger.Error("cannot record the new incarnation", "error", err)
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		for _, d := range m.dirs {
-			m.removeFile(d.Path)
-		}
-	}
 	return true
+}
+
+// RecordUnflushed durably records topics whose records the broker is going to acknowledge before they are flushed.
+func (m *IncarnationFiles) RecordUnflushed(topics []string) {
+	added := incarnation.Unflushed{Topics: topics}
+	m.mu.Lock()
+	m.unflushed = m.unflushed.Union(added)
+	missing := slices.ContainsFunc(topics, func(topic string) bool { return !m.now.Unflushed.Has(topic) })
+	m.mu.Unlock()
+	if missing {
+		m.writeOrRemove(func(now *incarnation.Record) { now.Unflushed = now.Unflushed.Union(added) })
+	}
+}
+
+// writeOrRemove is like write, for a change that the next start must not miss. If the write fails, it removes the files, which needs no disk space and makes
+// the next start unclean.
+func (m *IncarnationFiles) writeOrRemove(change func(*incarnation.Record)) {
+	err := m.write(change)
+	if err == nil {
+		return
+	}
+	m.logger.Error("cannot update the incarnation files; the next start counts as unclean", "error", err)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.dirs {
+		m.removeFile(d.Path)
+	}
 }
 
 // ID returns the incarnation that the broker is registered as, or is about to register as.
@@ -148,11 +169,11 @@ func (m *IncarnationFiles) ID() kafka.UUID {
 	return m.now.ID
 }
 
-// LossPending reports whether a replica has lost records and no controller has accepted the resulting registration yet.
+// LossPending reports whether a replica may have lost records and no controller has accepted the resulting registration yet.
 func (m *IncarnationFiles) LossPending() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.renewed && m.now.Epoch == kafka.NoBrokerEpoch
+	return (m.renewed || m.now.Doubt != incarnation.NoDoubt) && m.now.Epoch == kafka.NoBrokerEpoch
 }
 
 // recordShutdown records that the broker is about to request a controlled shutdown. It must be called before the request is sent.

@@ -23,7 +23,7 @@ func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 			},
 		}
 		for i := range n {
-			d := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2, byte(i)}, Place: incarnation.Place{Boot: "this"}}
+			d := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2, byte(i)}, Place: incarnation.Place{Boot: "this", Mount: 1}}
 			m.dirs = append(m.dirs, d)
 			m.now.Directories = append(m.now.Directories, d.ID)
 		}
@@ -35,7 +35,7 @@ func TestAFailedDirectoryEndsTheIncarnation(t *testing.T) {
 			var found []incarnation.Directory
 			for _, d := range all {
 				ReadIncarnationFile(&d)
-				d.Place = incarnation.Place{Boot: "this"}
+				d.Place = incarnation.Place{Boot: "this", Mount: 1}
 				found = append(found, d)
 			}
 			return incarnation.Begin(true, found, kafka.UUID{9})

@@ -10,14 +10,14 @@ import (
 )
 
 func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
-	place := incarnation.Place{Boot: "this"}
+	place := incarnation.Place{Boot: "this", Mount: 1}
 	dir := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2}, Place: place}
 	old, fresh := kafka.UUID{1}, kafka.UUID{2}
 	m, err := WriteIncarnationFiles(vfs.Default, incarnation.Start{ID: old, Epoch: 7, Previous: 3}, []incarnation.Directory{dir}, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !m.renew(fresh, false) || m.renew(kafka.UUID{3}, false) {
+	if !m.renew(fresh, "a", false) || m.renew(kafka.UUID{3}, "a", false) {
 		t.Fatal("one new incarnation must cover all logs that have not been served")
 	}
 	// A late response to the old incarnation and the request for controlled shutdown do not change the outcome.
@@ -29,7 +29,43 @@ func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 	if s := incarnation.Begin(true, []incarnation.Directory{dir}, kafka.UUID{9}); s.ID != fresh || s.Resumes() || s.Previous != kafka.NoBrokerEpoch {
 		t.Errorf("the next start is %+v, want an unclean registration", s)
 	}
-	if m.registered(fresh, 11) != nil || m.LossPending() || !m.renew(kafka.UUID{4}, true) {
+	if m.registered(fresh, 11) != nil || m.LossPending() || !m.renew(kafka.UUID{4}, "a", true) {
 		t.Error("a loss after the registration needs another incarnation")
+	}
+}
+
+func TestUnflushedTopicsAreRememberedUntilTheControllersKnowOfTheirLoss(t *testing.T) {
+	dir := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2}, Place: incarnation.Place{Boot: "this"}}
+	start, process := incarnation.Start{ID: kafka.UUID{1}, Epoch: 7, Previous: 3}, byte(1)
+	run := func() *IncarnationFiles {
+		m, err := WriteIncarnationFiles(vfs.Default, start, []incarnation.Directory{dir}, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	kill := func() {
+		place := dir.Place
+		ReadIncarnationFile(&dir)
+		dir.Place = place
+		process++
+		start = incarnation.Begin(true, []incarnation.Directory{dir}, kafka.UUID{process})
+	}
+	run().RecordUnflushed([]string{"lazy"})
+	for range 2 { // The second process is killed before it has registered.
+		if kill(); !start.Interim() || start.Previous != 7 || !start.MayHaveLost("lazy") || start.MayHaveLost("flushed") {
+			t.Fatalf("got %+v, want a start that may have lost only the topic lazy", start)
+		}
+		if m := run(); !m.LossPending() || m.renew(kafka.UUID{9}, "lazy", false) {
+			t.Fatal("the pending registration must cover a loss in the topic lazy")
+		}
+	}
+	m := run()
+	m.RecordUnflushed([]string{"later"})
+	if err := m.registered(start.ID, 11); err != nil {
+		t.Fatal(err)
+	}
+	if kill(); start.Previous != 11 || start.MayHaveLost("lazy") || !start.MayHaveLost("later") {
+		t.Errorf("got %+v, want a start that may have lost only the topic later", start)
 	}
 }

@@ -77,10 +77,10 @@ func (r *Registrar) Notify(ev core.Event) {
 // RenewAfterLoss makes the broker register as after an unclean shutdown, unless its registration already covers the loss
 // (incarnation.Start.AfterLoss). It reports whether fresh is the new incarnation ID. The change is durable when
 // RenewAfterLoss returns, so the next process completes the registration after a crash.
-func (r *Registrar) RenewAfterLoss(memories *IncarnationFiles, fresh kafka.UUID, served bool) bool {
+func (r *Registrar) RenewAfterLoss(memories *IncarnationFiles, fresh kafka.UUID, topic string, served bool) bool {
 	r.renewing.Lock()
 	defer r.renewing.Unlock()
-	renewed := memories.renew(fresh, served)
+	renewed := memories.renew(fresh, topic, served)
 	if renewed {
 		r.Notify(core.Renewed{ID: fresh})
 	}
@@ -198,6 +198,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 	req := *r.registration
 	if !renewed.IsZero() {
 		req.IncarnationID, req.PreviousBrokerEpoch = renewed, int64(kafka.NoBrokerEpoch)
+		req.UnknownTags = kmsg.Tags{} // The statement about the flushed logs no longer holds.
 	}
 	body, err := r.controllers.Do(timed, &req)
 	if err != nil {

@@ -17,7 +17,7 @@ func NewRegistration(
 ) *kmsg.BrokerRegistrationRequest {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.BrokerID, req.ClusterID, req.IncarnationID = int32(node.ID), clusterID, start.ID
-	req.PreviousBrokerEpoch = int64(start.Previous)
+	start.Report(req)
 	if rack := node.Broker.Rack; rack != "" {
 		req.Rack = &rack
 	}

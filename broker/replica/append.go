@@ -101,6 +101,10 @@ func (p *Partition) mayAppend(o AppendOptions) (kafka.LeaderEpoch, uint64, error
 			return kafka.NoEpoch, 0, err
 		}
 	}
+	if !l.Writable() {
+		return kafka.NoEpoch, 0, errcode.New(errcode.NotEnoughReplicas, "broker %d did not shut down cleanly, and accepts no records for partition %s until "+
+			"all replicas have fetched or a controller has started a new leader epoch", p.owner.self, p.name)
+	}
 	if o.Acks == acksAll && l.UnderMinISR() {
 		return kafka.NoEpoch, 0, errcode.New(errcode.NotEnoughReplicas, "the ISR %v of partition %s is smaller than min.insync.replicas %d",
 			l.ISR(), p.name, l.EffectiveMinISR())

@@ -81,7 +81,7 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 	a := assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}
 	if a.state.LeaderEpoch == p.epoch {
 		l.AssignEpochStart(p.epoch, l.LogEnd()) // Recovery cannot restore an epoch that has no records.
-		p.begin(coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+		p.begin(ps.coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
 	} else {
 		p.leader = nil // Publish is about to apply the new epoch, in which another broker may lead.
 	}

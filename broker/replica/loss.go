@@ -27,6 +27,12 @@ type Incarnations interface {
 	Lost(kafka.TopicPartition, storage.Loss)
 	// Registered reports whether an image contains the registration that covers all losses so far.
 	Registered(*image.Image) bool
+	// Interim reports whether an image still has the registration of a previous process whose page cache may be lost.
+	Interim(*image.Image) bool
+	// MayHaveLost reports whether that process may have lost acknowledged records of a topic.
+	MayHaveLost(topic string) bool
+	// Unflushed durably records topics whose records the broker is going to acknowledge before they are flushed.
+	Unflushed(topics []string)
 }
 
 // lossStage is the stage that a replica has reached in recovering from a loss.

@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,11 +21,21 @@ import (
 )
 
 // renewals stands in for the broker's lifecycle. Every loss requires a registration as the incarnation renewedID.
-type renewals struct{ losses []storage.Loss }
+type renewals struct {
+	losses    []storage.Loss
+	interim   bool
+	unflushed []string
+}
 
 var renewedID = kafka.UUID{0xee}
 
 func (r *renewals) Lost(_ kafka.TopicPartition, loss storage.Loss) { r.losses = append(r.losses, loss) }
+
+func (r *renewals) Interim(im *image.Image) bool { return r.interim && !r.Registered(im) }
+
+func (r *renewals) MayHaveLost(topic string) bool { return slices.Contains(r.unflushed, topic) }
+
+func (r *renewals) Unflushed(topics []string) { r.unflushed = append(r.unflushed, topics...) }
 
 func (*renewals) Registered(im *image.Image) bool { return im.Broker(self).IncarnationID == renewedID }
 
@@ -55,6 +66,36 @@ func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 	w.recordLosses()
 	if all := w.ps.TruncationGuard().List(); len(all) != 1 || !all[0].Committed || all[0].StartOffset != 4 || all[0].EndOffset != 6 {
 		t.Errorf("set aside: %+v, want the committed offsets 4 to 6", all)
+	}
+}
+
+func TestAnInterimLeaderAcceptsNoRecordsThatAFollowerMayHave(t *testing.T) {
+	for name, prove := range map[string]func(*world){
+		"the last follower fetches": func(w *world) { w.follow(third, from("a", 0, 0)) },
+		"a new leader epoch starts": func(w *world) {
+			w.publish(&record.PartitionChangeRecord{TopicID: topicID("a"), Leader: self, LeaderRecoveryState: -1})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.ps.incarnations = &renewals{interim: true}
+			w.publish(topic("a"), partition("a", 0, self, other, third))
+			w.follow(other, from("a", 0, 0))
+			wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.NotEnoughReplicas)
+			prove(w)
+			wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.None)
+		})
+	}
+}
+
+func TestATopicThatOptsOutIsRecordedBeforeItsConfigApplies(t *testing.T) {
+	w, lifecycle := newWorld(t), new(renewals)
+	w.ps.incarnations = lifecycle
+	w.publish(topic("a"), partition("a", 0, self), topic("b"), partition("b", 0, self))
+	w.publish(topicConfig("b", "flush.ms", "1000"))
+	w.publish(topic("c"), topicConfig("c", "kvorum.flush.before.ack", "false"), partition("c", 0, self))
+	if got := slices.Compact(slices.Sorted(slices.Values(lifecycle.unflushed))); !slices.Equal(got, []string{"b", "c"}) {
+		t.Errorf("the unflushed topics are %v, want b and c", got)
 	}
 }
 
@@ -167,9 +208,9 @@ func TestAStoppedPartitionTakesNoRole(t *testing.T) {
 	a.state = &next
 	var stopping sync.WaitGroup
 	stopping.Go(func() { p.end(p.errHeld()) })
-	p.applyRole(a, coreState(a, w.image, 1)) // The race detector checks this call.
+	p.applyRole(a, w.ps.coreState(a, w.image, 1)) // The race detector checks this call.
 	stopping.Wait()
-	p.applyRole(a, coreState(a, w.image, 1))
+	p.applyRole(a, w.ps.coreState(a, w.image, 1))
 	if epoch, leads := p.LeaderEpoch(); leads || epoch != kafka.NoEpoch {
 		t.Errorf("the stopped partition has leader epoch %d, leads %t", epoch, leads)
 	}

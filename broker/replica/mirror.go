@@ -83,7 +83,7 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	p.rebuild.Truncated()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.begin(coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+	p.begin(p.owner.coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
 	p.wakeAll()
 	return nil
 }

@@ -66,7 +66,7 @@ func (p *Partition) openAndApply(c *pendingState) {
 		}
 	}
 	if p.checkHeld(c); p.fault() == nil {
-		p.applyRole(c.assignment, coreState(c.assignment, c.image, setting.minISR))
+		p.applyRole(c.assignment, p.owner.coreState(c.assignment, c.image, setting.minISR))
 	}
 }
 

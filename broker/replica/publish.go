@@ -75,6 +75,8 @@ type removedLog struct {
 // publish applies an image. It calls removeLogs with the logs that the image no longer assigns to this broker.
 func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func([]removedLog) error) {
 	defer ps.lease.update(func() { ps.lease.core.RecordApplied(im.At().Offset + 1) })
+	set := ps.newSettings(im)
+	ps.recordUnflushed(c, set)
 	before := ps.image.Swap(im)
 	if !ps.straysScanned && !ps.unconfirmed.Load() {
 		ps.straysScanned = true
@@ -107,7 +109,6 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	if err := removeLogs(gone); err != nil {
 		ps.logger.Error("cannot remove logs", "partitions", len(gone), "error", err)
 	}
-	set := ps.newSettings(im)
 	ps.updateThrottles(c, set)
 	for _, a := range changed {
 		set.of(a.topic.Name)
@@ -258,7 +259,7 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 		return
 	}
 	if !p.updatePending(c) && p.fault() == nil {
-		p.applyRole(a, coreState(a, im, set.of(tp.Topic).minISR))
+		p.applyRole(a, ps.coreState(a, im, set.of(tp.Topic).minISR))
 	}
 }
 
@@ -314,7 +315,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if err != nil {
 		return err
 	}
-	if loss := l.Loss(); loss != nil {
+	if loss := p.lossOf(l, im); loss != nil {
 		ps.losses.set(p, *loss, lossHeld)
 	}
 	p.log.Store(l)

@@ -8,9 +8,10 @@ import (
 )
 
 // coreState converts a partition's state in an image into the input for the leader core.
-func coreState(a assignment, im *image.Image, minISR int) core.State {
+func (ps *Partitions) coreState(a assignment, im *image.Image, minISR int) core.State {
 	s := core.State{
 		LeaderEpoch: a.state.LeaderEpoch, PartitionEpoch: a.state.PartitionEpoch, ISR: a.state.ISR, Adding: len(a.state.Adding), MinISR: minISR,
+		Interim: ps.interim(im),
 	}
 	s.Replicas = make([]core.Replica, len(a.state.Replicas))
 	for i, id := range a.state.Replicas {

@@ -47,6 +47,7 @@ func (ps *Partitions) ReplaceLayers(layers config.Layers) {
 	own, cluster := ps.brokerConfigs(im)
 	ps.layers.Store(newNodeLayers(own, cluster, layers))
 	set, everything := ps.newSettings(im), image.Diff(image.Empty(), im)
+	ps.recordUnflushed(everything, set)
 	ps.lastSettings.Store(set)
 	ps.updateThrottles(everything, set)
 	ps.reconfigure(everything, im, set)
@@ -153,7 +154,7 @@ func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, conf
 	} else if !anyOf(state.Replicas, brokers) {
 		return
 	}
-	s := coreState(assignment{topic, p.name.Partition, state}, im, set.of(p.name.Topic).minISR)
+	s := ps.coreState(assignment{topic, p.name.Partition, state}, im, set.of(p.name.Topic).minISR)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.imageChanged(s, ps.nowMs())

@@ -15,9 +15,9 @@ type Place struct {
 	// Unix nanoseconds, or 0 if the file system does not record it.
 	Device, Inode uint64
 	Born          int64
-	// Namespace is the mount namespace, and Mount is the mount ID within it. A file system gets a new mount ID when it is unmounted and mounted again.
-	Namespace string
-	Mount     uint64
+	// Mount is the mount ID, which is unique within one boot, or 0 if the kernel has no unique IDs. It changes when the file system is mounted again, and
+	// in a new mount namespace.
+	Mount uint64
 }
 
 // ErrNoPlace means that the system does not report a file's boot ID and mount.

@@ -12,17 +12,17 @@ import (
 	"kvorum/internal/testtier"
 )
 
-// TestMountNamespaces runs the test binary in a series of new mount namespaces, like a container that restarts. The kernel reuses the number of a
-// destroyed namespace, but each namespace must still get a distinct name.
+// TestMountNamespaces runs the test binary in a series of new mount namespaces, like a container that restarts. The file system may have been
+// remounted in between, so no two runs may get the same mount ID.
 func TestMountNamespaces(t *testing.T) {
 	testtier.Default(t)
 	if os.Getenv("KVORUM_TEST_NAMESPACE") != "" {
 		p, err := PlaceOf(Default, ".")
-		fmt.Println("namespace", p.Namespace, err)
+		fmt.Println("mount", p.Mount, err)
 		return
 	}
-	if name, err := mountNamespace(); err != nil || !strings.Contains(name, "]:") {
-		testtier.Needs(t, "a kernel with unique mount namespace IDs", errors.Join(fmt.Errorf("the namespace is %q", name), err))
+	if p, err := PlaceOf(Default, "."); err != nil || p.Mount == 0 {
+		testtier.Needs(t, "a kernel with unique mount IDs", errors.Join(errors.New("the mount has no unique ID"), err))
 	}
 	seen := map[string]bool{}
 	for range 5 {
@@ -34,11 +34,11 @@ func TestMountNamespaces(t *testing.T) {
 			testtier.Needs(t, "root, to create a mount namespace", err)
 		}
 		line, _, _ := strings.Cut(string(out), "\n")
-		if !strings.HasPrefix(line, "namespace mnt:[") || !strings.HasSuffix(line, " <nil>") {
+		if !strings.HasPrefix(line, "mount ") || !strings.HasSuffix(line, " <nil>") {
 			t.Fatalf("unexpected output from the child process: %q, %v", out, err)
 		}
 		if seen[line] {
-			t.Errorf("two namespaces have the same name: %s", line)
+			t.Errorf("two namespaces have the same mount ID: %s", line)
 		}
 		seen[line] = true
 	}

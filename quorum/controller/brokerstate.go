@@ -82,17 +82,6 @@ func (p *partitionPass) unregisterBroker(b *image.Broker) {
 	p.records = append(p.records, message(&record.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}))
 }
 
-// restarted removes a new incarnation of a broker from every ISR. After an unclean shutdown the broker may have lost
-// records, so it also leaves every ELR (handleBrokerShutdown).
-func (p *partitionPass) restarted(id kafka.BrokerID, clean bool) {
-	if !clean && !planted.Is(planted.IgnoreUncleanShutdown) {
-		p.update(uncleanShutdown(id), id, inISR(id))
-		p.update(uncleanShutdown(id), id, inELR(id))
-		return
-	}
-	p.update(removing(id), id, inISR(id))
-}
-
 // loseDirectories removes a broker from the partitions in log directories that went offline, and removes those directories from its registration
 // (handleDirectoriesOffline). A directory that is not registered, or that was already reported, is ignored. The metadata log cannot express that all
 // directories are offline; in that case the broker halts.

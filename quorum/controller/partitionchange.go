@@ -62,6 +62,8 @@ type partitionChange struct {
 	lossy bool
 	// uncleanShutdown is a broker that may have lost data and therefore also leaves the ELR, or kafka.NoLeader.
 	uncleanShutdown kafka.BrokerID
+	// rebooted is a broker that stays eligible after a power loss (see needsWitness), or kafka.NoLeader.
+	rebooted kafka.BrokerID
 
 	// The target state. The slices may be shared with old and must not be modified.
 	isr, replicas, removing, adding, elr []kafka.BrokerID
@@ -93,7 +95,7 @@ func rulesOf(img *image.Image) partitionRules {
 func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.Partition, rules partitionRules) *partitionChange {
 	return &partitionChange{
 		old: old, topicID: topicID, id: id, rules: rules,
-		uncleanShutdown: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
+		uncleanShutdown: kafka.NoLeader, rebooted: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
 		isr: old.ISR, replicas: old.Replicas, removing: old.Removing, adding: old.Adding, elr: old.ELR,
 		recovery: old.Recovery,
 	}
@@ -242,7 +244,7 @@ func (c *partitionChange) uncleanLeader() kafka.BrokerID {
 }
 
 func (c *partitionChange) validLeader(id kafka.BrokerID) bool {
-	inSync := slices.Contains(c.isr, id) || len(c.isr) == 0 && slices.Contains(c.elr, id)
+	inSync := slices.Contains(c.isr, id) || len(c.isr) == 0 && slices.Contains(c.elr, id) && !c.needsWitness(id)
 	return inSync && c.mayLead(id)
 }
 

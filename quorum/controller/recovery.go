@@ -230,13 +230,14 @@ func (c *partitionChange) recovers() bool { return c.strategy != recoveryOff }
 
 // recoverable reports whether the strategy currently allows recovery of a leaderless partition.
 //
-// A balanced recovery needs every replica, not only the last known ELR. A replica that restarted after an unclean shutdown may have lost any number
-// of records, so even a replica that left the ISR long ago may hold more. Because it needs every replica, a balanced recovery does not have to wait
-// for the session of a broker that was presumed dead to expire: that broker has returned, and its log is compared too.
+// Unless a member of the ELR has returned (see witnessed), a balanced recovery needs every replica, not only the last known ELR. A replica that
+// restarted after an unclean shutdown may have lost any number of records, so even a replica that left the ISR long ago may hold more. Because
+// it needs every replica, a balanced recovery does not have to wait for the session of a broker that was presumed dead to expire: that broker has returned,
+// and its log is compared too.
 func (c *partitionChange) recoverable(img *image.Image, part *image.Partition) bool {
 	switch c.strategy {
 	case recoveryBalanced:
-		return len(part.ISR) == 0 && len(part.ELR) == 0 && len(c.awaited(img, part)) == 0
+		return len(part.ISR) == 0 && (len(part.ELR) == 0 && len(c.awaited(img, part)) == 0 || c.witnessed(part))
 	case recoveryAggressive:
 		return !c.cleanOnly && slices.ContainsFunc(part.Replicas, c.mayLead)
 	}
@@ -270,13 +271,14 @@ func (r logReports) enough(s *Settings, strategy recoveryStrategy, waitedMs int6
 }
 
 // writeLastKnownELR maintains the last known ELR: the replicas that have been in the ISR or the ELR since the partition was last able to commit, and
-// that are now in neither because they had an unclean shutdown. The list is cleared when the partition can commit again, or when an unclean election
-// discards the records that those replicas held.
+// that are now in neither because they had an unclean shutdown. It also has the members of the ELR that need a witness. The list is cleared when the
+// partition can commit again, or when an unclean election discards the records that those replicas held.
 func (c *partitionChange) writeLastKnownELR(r *record.PartitionChangeRecord) {
 	isr, known := orOld(r.ISR, c.old.ISR), []kafka.BrokerID{}
 	if len(isr) < c.minISR && !c.lossy {
 		for _, id := range slices.Concat(c.old.LastKnownELR, c.old.ELR, c.old.ISR) {
-			if slices.Contains(c.replicas, id) && !slices.Contains(isr, id) && !slices.Contains(c.elr, id) && !slices.Contains(known, id) {
+			certain := slices.Contains(isr, id) || slices.Contains(c.elr, id) && !c.needsWitness(id)
+			if slices.Contains(c.replicas, id) && !certain && !slices.Contains(known, id) {
 				known = append(known, id)
 			}
 		}

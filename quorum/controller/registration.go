@@ -57,12 +57,11 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 		}
 	} else {
 		r.BrokerEpoch, r.Fenced = kafka.BrokerEpoch(in.NextOffset), true
-		clean := existing != nil && req.Version >= 3 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) == existing.Epoch
 		if existing != nil && !existing.Fenced && lostContact(in, existing) {
 			pass.dead = id // checkRegistration allowed it to be replaced before its session expired
 		}
 		pass.noteFeatures(id, supportsLogRecovery(r.Features))
-		pass.restarted(id, clean)
+		pass.restarted(id, restartOf(existing, req))
 	}
 	return append(pass.records, record.Message{Record: r, Version: level.RegisterBrokerVersion()}), r.BrokerEpoch, nil
 }

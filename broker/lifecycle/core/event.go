@@ -14,6 +14,9 @@ type Started struct{}
 // Resumed starts the lifecycle of a broker that resumes its previous incarnation, with the epoch of that registration.
 type Resumed struct{ Epoch kafka.BrokerEpoch }
 
+// Interim starts the lifecycle of a broker that must register, and that uses the epoch of its previous incarnation until a controller has accepted that.
+type Interim struct{ Epoch kafka.BrokerEpoch }
+
 // Registered is the result of a registration request. If a response arrived, Err is nil and Code is its error code.
 type Registered struct {
 	Epoch kafka.BrokerEpoch
@@ -60,6 +63,7 @@ type Tick struct{}
 
 func (Started) lifecycleEvent()              {}
 func (Resumed) lifecycleEvent()              {}
+func (Interim) lifecycleEvent()              {}
 func (Registered) lifecycleEvent()           {}
 func (HeartbeatResult) lifecycleEvent()      {}
 func (Published) lifecycleEvent()            {}

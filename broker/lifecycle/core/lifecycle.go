@@ -43,6 +43,8 @@ type Lifecycle struct {
 	hasRun, decommissioned bool
 	// outdated is true if the broker must resend its registration as the same incarnation. The broker keeps its epoch and its state.
 	outdated bool
+	// interim is true while epoch belongs to the previous incarnation. The broker then only registers, because a heartbeat would keep that one alive.
+	interim bool
 	// wanted is the ID of the last Renewed event, and sent is the ID in the last registration request. Zero stands for the
 	// incarnation that the broker started as.
 	wanted, sent kafka.UUID
@@ -95,6 +97,9 @@ func (l *Lifecycle) Step(nowMs int64, ev Event) Effects {
 	case Resumed:
 		l.state, l.startedMs, l.lastResponseMs, l.registeredBefore = Recovery, nowMs, nowMs, true
 		l.epoch, l.dueMs = ev.Epoch, nowMs+l.cfg.IntervalMs
+	case Interim:
+		l.state, l.startedMs, l.lastResponseMs, l.registeredBefore = Recovery, nowMs, nowMs, true
+		l.epoch, l.interim = ev.Epoch, true
 	case Registered:
 		l.stepRegistered(nowMs, ev, &out)
 	case HeartbeatResult:
@@ -141,7 +146,7 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 	}
 	if ev.Err != nil {
 		l.backOff(nowMs)
-		l.outdated = l.epoch != kafka.NoBrokerEpoch                       // the existing registration remains valid
+		l.outdated = l.epoch != kafka.NoBrokerEpoch && !l.interim         // the existing registration remains valid
 		noResponse := l.cfg.ServeWithoutQuorum && ev.Code == errcode.None // no controller has rejected the registration
 		if !noResponse && !l.registeredBefore && !l.outdated && nowMs-l.startedMs >= l.cfg.RegistrationMs {
 			out.Failed = fmt.Errorf("broker registration did not succeed within initial.broker.registration.timeout.ms=%d: %w", l.cfg.RegistrationMs,
@@ -152,6 +157,9 @@ func (l *Lifecycle) stepRegistered(nowMs int64, ev Registered, out *Effects) {
 			out.Note = fmt.Sprintf("registration failed, retrying: %v", ev.Err)
 		}
 		return
+	}
+	if l.interim {
+		l.state, l.interim = Starting, false
 	}
 	// The registration started a session. The next thing to report is that the broker is ready.
 	l.epoch, l.failures, l.dueMs, l.lastResponseMs = ev.Epoch, 0, nowMs+l.cfg.IntervalMs, nowMs
@@ -282,7 +290,7 @@ const fastHeartbeatMs = 50
 func (l *Lifecycle) stepStop(nowMs int64) {
 	switch {
 	case l.stopMs != 0:
-	case l.cfg.ControlledShutdown && (l.state == Running || l.state == Recovery):
+	case l.cfg.ControlledShutdown && !l.interim && (l.state == Running || l.state == Recovery):
 		l.state, l.stopMs, l.dirty, l.responded = PendingShutdown, nowMs, true, false
 	default:
 		l.state, l.stopMs = ShuttingDown, nowMs
@@ -312,7 +320,7 @@ func (l *Lifecycle) act(nowMs int64, out *Effects) {
 	case l.inFlight:
 	case nowMs < l.dueMs && !urgent:
 		out.WakeAtMs = l.dueMs
-	case l.epoch == kafka.NoBrokerEpoch, l.outdated && l.failures == 0 && l.state != PendingShutdown && !l.superseded():
+	case l.epoch == kafka.NoBrokerEpoch, l.interim, l.outdated && l.failures == 0 && l.state != PendingShutdown && !l.superseded():
 		// If re-registration fails, a heartbeat is sent before the next attempt, so that the session does not expire.
 		l.inFlight, l.outdated, out.Register = true, false, true
 		l.sent, out.Incarnation = l.wanted, l.wanted

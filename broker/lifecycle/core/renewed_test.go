@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
 )
 
 func TestRenewedEndsTheSessionAndRegistersAgain(t *testing.T) {
@@ -33,5 +34,22 @@ func TestRenewedEndsTheSessionAndRegistersAgain(t *testing.T) {
 		if h := l.Step(303, Published{Offset: 9}).Heartbeat; h == nil || h.WantShutDown || h.WantFence || h.Epoch != 9 {
 			t.Errorf("%s: got heartbeat %+v, want a request to be unfenced", name, h)
 		}
+	}
+}
+
+func TestAnInterimBrokerServesUntilItHasRegistered(t *testing.T) {
+	l := New(Config{IntervalMs: 2000, RegistrationMs: 1, ControlledShutdown: true, ShutdownMs: 5000})
+	out := l.Step(1, Interim{Epoch: 5})
+	l.Step(2, Ready{WithoutQuorum: true})
+	for now := int64(10_000); now < 50_000; now += 10_000 {
+		if !out.Register || out.Failed != nil || l.Epoch() != 5 || l.State() != Running {
+			t.Fatalf("got %+v with epoch %d in state %s, want a registration", out, l.Epoch(), l.State())
+		}
+		l.Step(now, Registered{Code: errcode.DuplicateBrokerRegistration})
+		out = l.Step(now+5000, Tick{})
+	}
+	l.Step(50_000, Published{Offset: 9})
+	if out = l.Step(50_001, Registered{Epoch: 9}); out.Register || out.Heartbeat == nil || out.Heartbeat.WantFence || out.Heartbeat.Epoch != 9 {
+		t.Errorf("got %+v, want a request to be unfenced", out)
 	}
 }

@@ -39,6 +39,8 @@ type Leader struct {
 
 	proposal *Proposal // sent to the controller but not decided in the image; nil if none
 	sample   latencySample
+	// tailUnknown is true while a follower may have records of this epoch that the leader has lost. See Writable.
+	tailUnknown bool
 }
 
 // LeaderOptions holds the initial state of a Leader.
@@ -71,6 +73,8 @@ type State struct {
 	Adding int
 	// MinISR is the topic's configured min.insync.replicas.
 	MinISR int
+	// Interim is true if a previous process of this broker may have led in this epoch, and may have lost records that it had not flushed yet.
+	Interim bool
 }
 
 // Replica is one replica with its broker's registration state.
@@ -119,7 +123,7 @@ func NewLeader(o LeaderOptions) (*Leader, Effects) {
 	l := &Leader{
 		self: o.Self, lagMaxMs: o.LagMaxMs, slowMs: o.SlowFollowerMs,
 		epoch: o.State.LeaderEpoch, epochStart: o.End, partitionEpoch: o.State.PartitionEpoch,
-		end: o.End, flushed: o.End, highWatermark: o.HighWatermark,
+		end: o.End, flushed: o.End, highWatermark: o.HighWatermark, tailUnknown: o.State.Interim,
 	}
 	invariant.Check(o.HighWatermark <= o.End, "high watermark %d is greater than log end offset %d", o.HighWatermark, o.End)
 	l.applyState(o.State)

@@ -1,6 +1,8 @@
 package core
 
 import (
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 )
@@ -17,6 +19,14 @@ func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offs
 		return false
 	}
 	return offset > logEnd || f.end == kafka.NoOffset && offset > max(l.epochStart, l.skipEnd)
+}
+
+// Writable reports whether the leader may append records in its epoch. Followers copy records before the leader has flushed them, so a leader that may have
+// lost its unflushed tail could give new records the epoch and the offsets of a follower's records, and replication would never find the difference. It
+// therefore waits for a new epoch, or until every follower has shown by a fetch that it has no such records.
+func (l *Leader) Writable() bool {
+	l.tailUnknown = l.tailUnknown && slices.ContainsFunc(l.followers, func(f follower) bool { return f.end == kafka.NoOffset })
+	return !l.tailUnknown
 }
 
 // AllowSkip records that a follower can reach an offset without a fetch that counts, because a repair copy is going to replace its log, or because it must

@@ -238,6 +238,7 @@ func (l *Leader) changed(e ImageChanged) Effects {
 	l.applyState(s)
 	if s.LeaderEpoch > l.epoch {
 		l.epoch, l.epochStart = s.LeaderEpoch, l.end
+		l.tailUnknown = false
 		for i := range l.followers {
 			l.followers[i].resetForEpoch(l.inISR(l.followers[i].id), e.NowMs)
 		}

@@ -43,11 +43,13 @@ type Broker struct {
 	backup *disk // nil if there is none
 	// failed is true if the partition disk has failed since the last start. The failure is recorded in the metadata log directory.
 	failed bool
-	// boots counts power losses.
-	boots  int
-	hidden string // the partition directory that a fault has moved away
+	// boots and remounts count the losses of the page cache.
+	boots    int
+	remounts uint64
+	hidden   string // the partition directory that a fault has moved away
 
 	// In-memory state.
+	begun     incarnation.Start
 	files     *storage.Files
 	wal       *wal.WAL // nil unless the plan has one
 	pace      walPace
@@ -171,7 +173,7 @@ func (b *Broker) metadataDirectory() kafka.DirectoryID {
 func (b *Broker) loadIncarnation() incarnation.Start {
 	found := incarnation.Directory{
 		Path: fmt.Sprintf("broker %d", b.ID), ID: b.directory(), Record: b.identity,
-		Place: incarnation.Place{Boot: fmt.Sprint(b.boots), Inode: b.inode}, Clean: b.clean,
+		Place: incarnation.Place{Boot: fmt.Sprint(b.boots), Inode: b.inode, Mount: 1 + b.remounts}, Clean: b.clean,
 	}
 	log := incarnation.Directory{Path: found.Path + "'s metadata", ID: b.metadataDirectory(), Place: found.Place, Synced: true}
 	if b.identity != nil {
@@ -184,12 +186,22 @@ func (b *Broker) loadIncarnation() incarnation.Start {
 	}
 	fresh := kafka.UUID{0: 5, 13: byte(b.Starts >> 8), 14: byte(b.Starts), 15: byte(b.ID)}
 	begun := b.verifyLogs(incarnation.Begin(true, []incarnation.Directory{found, log}, fresh), fresh)
-	b.identity = &incarnation.Record{
-		ID: begun.ID, Epoch: begun.Epoch, Previous: begun.Previous,
-		Directories: []kafka.DirectoryID{found.ID, log.ID}, Place: found.Place,
-	}
+	b.begun, b.identity = begun, new(begun.Record())
+	b.identity.Directories, b.identity.Place = []kafka.DirectoryID{found.ID, log.ID}, found.Place
+	b.identity.Unflushed = b.identity.Unflushed.Union(b.unflushed())
 	b.clean, b.failed = false, false
 	return begun
+}
+
+// unflushed returns the topics whose records the broker acknowledges from the page cache.
+func (b *Broker) unflushed() incarnation.Unflushed {
+	return incarnation.Unflushed{All: !b.w.Plan.Flush}
+}
+
+// interim reports whether an image still has the registration of a previous process whose page cache may be lost.
+func (b *Broker) interim(im *image.Image) bool {
+	own := im.Broker(b.ID)
+	return b.begun.Interim() && own != nil && own.Epoch == b.begun.Previous
 }
 
 // ownRegistration returns the broker's registration in its local copy of the metadata log.
@@ -437,7 +449,7 @@ func (b *Broker) registration() kmsg.Request {
 	req.Version = 4
 	req.BrokerID, req.ClusterID = int32(b.ID), clusterID
 	req.IncarnationID, req.Rack = b.identity.ID, b.rack()
-	req.PreviousBrokerEpoch = int64(b.identity.Previous)
+	b.begun.Report(req)
 	l := kmsg.NewBrokerRegistrationRequestListener()
 	l.Name, l.Host, l.Port = "PLAINTEXT", "localhost", uint16(9092+b.ID)
 	req.Listeners = append(req.Listeners, l)
@@ -459,7 +471,7 @@ func (b *Broker) registered(r kmsg.Response) {
 		return
 	}
 	b.epoch, b.heartbeatDue = kafka.BrokerEpoch(resp.BrokerEpoch), 0
-	b.identity.Epoch = b.epoch
+	b.identity.Register(b.epoch, b.unflushed())
 	b.w.Tracef("broker %d registered with epoch %d", b.ID, b.epoch)
 }
 

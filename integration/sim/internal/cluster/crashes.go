@@ -23,7 +23,11 @@ func (b *Broker) kill() {
 func (b *Broker) losePower() {
 	b.noteDurable()
 	b.Up, b.poweredOff = false, true
-	b.boots++
+	if b.w.Plan.Flush && b.Starts%2 == 0 { // A file system that fails and is mounted again loses the same data.
+		b.remounts++
+	} else {
+		b.boots++
+	}
 	b.fs = powerloss.Apply(b.w.Scheduler, b.fs)
 	b.w.Tracef("broker %d loses power", b.ID)
 	b.w.Event("broker lost power")

@@ -127,7 +127,7 @@ func (b *Broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnati
 		p := b.open(name, id)
 		if b.Replicas = append(b.Replicas, p); p.Log.Loss() != nil {
 			b.w.Event("lost log detected")
-			begun, _ = begun.AfterLoss(fresh, false)
+			begun, _ = begun.AfterLoss(fresh, name.Topic, false)
 		}
 	}
 	return begun

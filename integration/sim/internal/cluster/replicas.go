@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"math"
 	"path"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -124,8 +125,8 @@ func (w *World) logConfig() storage.LogConfig {
 	c := storage.NewLogConfig(config.Layers{}, nil)
 	c.SegmentBytes, c.IndexIntervalBytes = segmentBytes, 512
 	c.RetentionMs, c.RetentionBytes = -1, -1
-	if w.Plan.Flush {
-		c.FlushMessages = 1
+	if !w.Plan.Flush {
+		c.FlushMessages = math.MaxInt64
 	}
 	return c
 }
@@ -168,7 +169,7 @@ func (p *Replica) coreState(im *image.Image, state *image.Partition) core.State 
 	if v, ok := im.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: p.Name.Topic}, "min.insync.replicas"); ok {
 		minISR = int(v[0] - '0')
 	}
-	s := core.State{LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch, ISR: state.ISR, MinISR: minISR}
+	s := core.State{LeaderEpoch: state.LeaderEpoch, PartitionEpoch: state.PartitionEpoch, ISR: state.ISR, MinISR: minISR, Interim: p.Broker.interim(im)}
 	for _, id := range state.Replicas {
 		r := core.Replica{ID: id, Epoch: kafka.NoBrokerEpoch}
 		if b := im.Broker(id); b != nil {
@@ -280,7 +281,7 @@ func (p *Replica) Write(records []byte, o storage.AppendOptions, respond func(ka
 		respond(0, errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
 		return
 	}
-	if p.Leader.UnderMinISR() {
+	if p.Leader.UnderMinISR() || !p.Leader.Writable() {
 		p.w.Event("produce rejected under min ISR")
 		respond(0, errcode.New(errcode.NotEnoughReplicas, "not enough in-sync replicas"))
 		return

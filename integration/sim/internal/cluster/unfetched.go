@@ -18,7 +18,7 @@ import (
 // leads. The kernel has written back the indexes but not the records.
 func (b *Broker) loseUnfetched() {
 	for _, p := range b.Replicas {
-		if p.Leader != nil && p.Name != OffsetsPartition && p.Name != TransactionsPartition && p.Name != SharesPartition {
+		if p.Leader != nil && p.Leader.Writable() && p.Name != OffsetsPartition && p.Name != TransactionsPartition && p.Name != SharesPartition {
 			p.burst()
 		}
 	}

@@ -55,7 +55,7 @@ func (l Log) Append(records []byte, o logcore.AppendOptions) (kafka.Offset, erro
 	if err := l.led(); err != nil {
 		return 0, err
 	}
-	if p.Leader.UnderMinISR() {
+	if p.Leader.UnderMinISR() || !p.Leader.Writable() {
 		w.Event("commit rejected under min ISR")
 		return 0, errcode.New(errcode.NotEnoughReplicas, "not enough in-sync replicas")
 	}

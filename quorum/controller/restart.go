@@ -1,0 +1,77 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/internal/planted"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+)
+
+// restart describes which records a new incarnation of a broker has retained. The zero value is a restart after an unclean shutdown.
+type restart struct {
+	// retained is true if the broker has every record that it has acknowledged, except those of the topics in lost.
+	retained bool
+	lost     map[string]bool
+	// rebooted is true if the retained records have had to survive a power loss.
+	rebooted bool
+}
+
+// restartOf evaluates what a registration states about the previous incarnation, which is nil if the broker is not registered.
+func restartOf(previous *image.Broker, req *kmsg.BrokerRegistrationRequest) restart {
+	if previous == nil {
+		return restart{}
+	}
+	if req.Version >= 3 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) == previous.Epoch || planted.Is(planted.IgnoreUncleanShutdown) {
+		return restart{retained: true}
+	}
+	flushed, ok := protocol.FlushedLogsIn(req)
+	if !ok || flushed.Epoch != previous.Epoch {
+		return restart{}
+	}
+	r := restart{retained: true, rebooted: flushed.Rebooted, lost: map[string]bool{}}
+	for _, topic := range flushed.Except {
+		r.lost[topic] = true
+	}
+	return r
+}
+
+// restarted removes a new incarnation of a broker from every ISR. A replica that may have lost records also leaves the ELR (handleBrokerShutdown).
+func (p *partitionPass) restarted(id kafka.BrokerID, r restart) {
+	for _, member := range []func(*image.Partition) bool{inISR(id), inELR(id)} {
+		for ref, base := range partitionsOf(p.img, id) {
+			if part := p.current(ref, base); member(part) {
+				p.restartReplica(id, r, ref, part)
+			}
+		}
+	}
+}
+
+func (p *partitionPass) restartReplica(id kafka.BrokerID, r restart, ref partitionRef, part *image.Partition) {
+	c := p.changeAs(removing(id), ref, part)
+	switch {
+	case !r.retained, r.lost[ref.topic.Name], r.rebooted && !(p.rules.elr && c.recovers()):
+		c = p.changeAs(uncleanShutdown(id), ref, part)
+	case r.rebooted:
+		c.rebooted = id
+	case !slices.Contains(part.ISR, id):
+		return
+	}
+	p.allowUnclean(c)
+	p.apply(ref, c)
+}
+
+// needsWitness reports whether a member of the ELR is elected only after its log has been compared with another replica's. That applies after a power loss,
+// because a disk that has lost flushed records looks the same as one that has not. Such a replica is in both the ELR and the last known ELR.
+func (c *partitionChange) needsWitness(id kafka.BrokerID) bool {
+	return c.recovers() && (id == c.rebooted || slices.Contains(c.old.LastKnownELR, id))
+}
+
+// witnessed reports whether a member of the ELR is online together with another replica. The best of their logs then has every committed record, even if
+// one disk has lost some, provided that both replicas were in sync.
+func (c *partitionChange) witnessed(part *image.Partition) bool {
+	return slices.ContainsFunc(part.ELR, c.mayLead) && len(part.Replicas)-len(c.unavailable(part.Replicas)) >= 2
+}

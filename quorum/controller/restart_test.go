@@ -1,0 +1,62 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/protocol"
+)
+
+// bootFlushed starts a broker that did not shut down cleanly, with a statement about its previous epoch.
+func (s *fullOutage) bootFlushed(id kafka.BrokerID, f protocol.FlushedLogs) {
+	f.Epoch += s.in.Image.Broker(id).Epoch
+	s.boot(id, func(req *kmsg.BrokerRegistrationRequest) {
+		req.PreviousBrokerEpoch = -1
+		protocol.SetFlushedLogs(req, f)
+	})
+}
+
+var twoInSync = map[string]string{"min.insync.replicas": "2"}
+
+func TestAFlushedReplicaStaysEligibleAfterARemount(t *testing.T) {
+	for _, level := range withAndWithoutELR {
+		for name, c := range map[string]struct {
+			flushed protocol.FlushedLogs
+			leader  kafka.BrokerID
+		}{
+			"another topic has opted out": {protocol.FlushedLogs{Except: []string{"b"}}, 3},
+			"the topic has opted out":     {protocol.FlushedLogs{Except: []string{"a", "b"}}, kafka.NoLeader},
+			"an earlier epoch":            {protocol.FlushedLogs{Epoch: -1}, kafka.NoLeader},
+		} {
+			t.Run(name, func(t *testing.T) {
+				s := newFullOutage(t, level, twoInSync)
+				s.bootFlushed(3, c.flushed)
+				s.wantLeader(c.leader)
+			})
+		}
+	}
+}
+
+func TestAfterAPowerLossAnEligibleReplicaNeedsOneWitness(t *testing.T) {
+	for records, leader := range map[kafka.Offset]kafka.BrokerID{60: 3, 10: 1} { // With 10 records, the disk has ignored fsyncs.
+		s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+		s.records[3] = records
+		s.bootFlushed(3, protocol.FlushedLogs{Rebooted: true})
+		s.wantAwaited(2)
+		s.fence(3)
+		s.bootClean(3)
+		s.wantAwaited(2)
+		s.bootUnclean(1, 50)
+		s.wantLeader(leader)
+	}
+}
+
+func TestAfterAPowerLossWitnessesAloneElectNoLeader(t *testing.T) {
+	s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+	s.bootFlushed(1, protocol.FlushedLogs{Rebooted: true})
+	s.bootFlushed(2, protocol.FlushedLogs{Rebooted: true, Except: []string{"a"}})
+	s.wantAwaited(3)
+}
