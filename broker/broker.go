@@ -281,6 +281,7 @@ func (b *Broker) stop(ctx context.Context, stopServices func()) error {
 	b.transactions.Close()
 	b.persister.Close()
 	b.endOffsets.batcher.Close()
+	b.leaders.close()
 	b.shareStates.Close()
 	stopServices()
 	return errors.Join(err, b.closeAll(ctx))

@@ -64,6 +64,7 @@ type services struct {
 	shareStates *sharecoord.Coordinator
 	persister   *sharecoord.Client
 	endOffsets  *endOffsets
+	leaders     *leaderQueries
 	// shares delivers records to share groups from the partitions that this broker leads.
 	shares        *share.Shares
 	shareSessions *share.Sessions
@@ -107,10 +108,11 @@ func (b *Broker) openServices() {
 	})
 	b.tiers = replicatier.New(b.remoteReader, b.replicas.Client())
 	b.openShareStates()
+	b.leaders = newLeaderQueries(b)
 	b.groups = group.New(group.Config{
 		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
-		Logger: b.logger.With("component", "groups"),
+		Leaders: b.leaders, Logger: b.logger.With("component", "groups"),
 	})
 	b.producerIDs = producerid.New(producerid.Config{
 		AllocateBlock: b.allocateProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,

@@ -28,7 +28,7 @@ func (b *Broker) openShares() {
 	settings := shareSettings{broker: b}
 	b.shares = share.New(share.Config{
 		Replicas: b.replicas, Persister: share.Coordinators{Client: b.persister}, DeadLetterWriter: b.deadLetters, Settings: settings.of,
-		Clock: clock.System, Logger: b.logger.With("component", "shares"),
+		Mirrored: b.leaders.Mirrored, Clock: clock.System, Logger: b.logger.With("component", "shares"),
 	})
 	b.shareSessions = share.NewSessions(b.cfg.Node.Broker.Group.Share.MaxSessions)
 }

@@ -88,6 +88,14 @@ func (k *memStore) Write(ctx context.Context, key share.Key, leader kafka.Leader
 	return nil
 }
 
+func (k *memStore) Reset(_ context.Context, key share.Key, _ int32, start kafka.Offset) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.states[key].start = start
+	clear(k.states[key].records)
+	return nil
+}
+
 // start returns a group's start offset in partition 0 of "jobs".
 func (k *memStore) start(group string) kafka.Offset {
 	k.mu.Lock()

@@ -138,6 +138,9 @@ func (p *partition) load() error {
 		return err
 	}
 	p.settings, p.stateEpoch = p.s.Settings(p.Group), state.Epoch
+	if state.Stored, err = p.dropLostProgress(state); err != nil {
+		return err
+	}
 	isNew := state.Start < 0
 	if isNew {
 		if state.Start, err = p.initialOffset(); err != nil {
@@ -239,7 +242,8 @@ func (p *partition) write() {
 		return
 	}
 	p.writing = ticket
-	p.s.tasks.Go(func() { p.written <- p.s.Persister.Write(p.ctx, p.Key, p.epoch, State{stored, p.stateEpoch}) })
+	state := p.stateToWrite(stored)
+	p.s.tasks.Go(func() { p.written <- p.s.Persister.Write(p.ctx, p.Key, p.epoch, state) })
 }
 
 // finishWrite handles the result of a write and passes it to the waiting callers.

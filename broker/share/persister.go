@@ -22,7 +22,7 @@ var _ Persister = Coordinators{}
 // Read implements Persister.
 func (c Coordinators) Read(ctx context.Context, k Key, leader kafka.LeaderEpoch) (State, error) {
 	a, err := c.call(ctx, sharestate.Op{Type: sharestate.Read, Part: k.part(), LeaderEpoch: int32(leader)})
-	s := State{Epoch: a.StateEpoch, Stored: core.Stored{Start: a.Start, Done: a.Complete}}
+	s := State{Epoch: a.StateEpoch, Writer: a.Writer, Stored: core.Stored{Start: a.Start, Done: a.Complete}}
 	for _, b := range a.Batches {
 		s.Batches = append(s.Batches, core.Batch{
 			Range: core.Range{First: b.First, Last: b.Last}, State: core.State(b.State), Deliveries: b.Deliveries,
@@ -35,12 +35,18 @@ func (c Coordinators) Read(ctx context.Context, k Key, leader kafka.LeaderEpoch)
 func (c Coordinators) Write(ctx context.Context, k Key, leader kafka.LeaderEpoch, s State) error {
 	q := sharestate.Op{
 		Type: sharestate.Write, Part: k.part(), LeaderEpoch: int32(leader), StateEpoch: s.Epoch, Start: s.Start, Complete: s.Done,
-		Batches: make([]sharestate.Batch, len(s.Batches)),
+		Batches: make([]sharestate.Batch, len(s.Batches)), Writer: s.Writer,
 	}
 	for i, b := range s.Batches {
 		q.Batches[i] = sharestate.Batch{First: b.First, Last: b.Last, State: int8(b.State), Deliveries: b.Deliveries}
 	}
 	_, err := c.call(ctx, q)
+	return err
+}
+
+// Reset implements Persister.
+func (c Coordinators) Reset(ctx context.Context, k Key, stateEpoch int32, start kafka.Offset) error {
+	_, err := c.call(ctx, sharestate.Op{Type: sharestate.Initialize, Part: k.part(), StateEpoch: stateEpoch, Start: start})
 	return err
 }
 

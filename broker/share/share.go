@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 
+	sharestate "kvorum/broker/coordinator/share/core"
 	"kvorum/broker/replica"
 	"kvorum/broker/share/core"
 	"kvorum/config/configdef"
@@ -37,8 +38,10 @@ type Config struct {
 	// DeadLetterWriter writes dead letters.
 	DeadLetterWriter DeadLetterWriter
 	Settings         func(group string) Settings
-	Clock            clock.Clock
-	Logger           *slog.Logger
+	// Mirrored reports whether a mirror has written a partition in or since a leader epoch. A mirror copies lost records again.
+	Mirrored func(topic kafka.TopicID, partition kafka.PartitionID, since kafka.LeaderEpoch) bool
+	Clock    clock.Clock
+	Logger   *slog.Logger
 }
 
 // Replicas provides access to this broker's partitions (replica.Partitions).
@@ -52,6 +55,8 @@ type State struct {
 	core.Stored
 	// Epoch is the state epoch. It increases when the group's offsets are reset, and writes with an older epoch are rejected.
 	Epoch int32
+	// Writer is the leader in whose log the progress was made.
+	Writer sharestate.Writer
 }
 
 // Persister reads and writes state at the share coordinator. Its methods retry until they get a response or ctx is done. A returned error is a Kafka
@@ -62,6 +67,8 @@ type Persister interface {
 	Read(context.Context, Key, kafka.LeaderEpoch) (State, error)
 	// Write merges an update into the state. The caller must wait for one write to finish before starting the next.
 	Write(context.Context, Key, kafka.LeaderEpoch, State) error
+	// Reset replaces the state with a start offset, unless the state has a later epoch.
+	Reset(ctx context.Context, k Key, stateEpoch int32, start kafka.Offset) error
 }
 
 // DeadLetterWriter writes records that could not be processed to the group's dead-letter topic. It retries for as long as a retry may succeed.

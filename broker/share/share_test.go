@@ -35,6 +35,10 @@ func (*failingBackend) Write(context.Context, Key, kafka.LeaderEpoch, State) err
 	return errcode.New(errcode.UnknownServerError, "state not found")
 }
 
+func (*failingBackend) Reset(context.Context, Key, int32, kafka.Offset) error {
+	return errcode.New(errcode.UnknownServerError, "state not found")
+}
+
 const lockTime = 30 * time.Second
 
 func failingShares() *Shares { return sharesWith(100) }

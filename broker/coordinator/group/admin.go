@@ -68,7 +68,14 @@ func failedTopics(topics []kmsg.OffsetFetchRequestGroupTopic, code int16) []kmsg
 
 func (g *Groups) fetch(ctx context.Context, c core.Client, q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
 	body := &kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{*q}, RequireStable: stable}
-	return g.dispatch(ctx, q.Group, c, body).(*kmsg.OffsetFetchResponse).Groups[0]
+	response := g.dispatch(ctx, q.Group, c, body)
+	if fetched, ok := response.(*core.Fetched); ok {
+		response = fetched.OffsetFetchResponse
+		if code := g.checkFetched(ctx, q, stable, fetched.Unchecked); code != errcode.None {
+			response = errorResponse(body, code)
+		}
+	}
+	return response.(*kmsg.OffsetFetchResponse).Groups[0]
 }
 
 // DescribeGroups describes the requested groups. The handler fills in AuthorizedOperations.

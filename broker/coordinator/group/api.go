@@ -66,7 +66,7 @@ func (g *Groups) LeaveGroup(ctx context.Context, c core.Client, q *kmsg.LeaveGro
 // OffsetCommit returns once the offsets are committed. The handler has already resolved each topic ID to its name and filtered out topics that do not
 // exist.
 func (g *Groups) OffsetCommit(ctx context.Context, c core.Client, q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	return g.dispatch(ctx, q.Group, c, q).(*kmsg.OffsetCommitResponse)
+	return g.dispatchCommit(ctx, q.Group, core.ClientRequest{Client: c, Body: q}).(*kmsg.OffsetCommitResponse)
 }
 
 // TxnOffsetCommit writes offsets that take effect when the transaction commits. guard is the verification guard that allows the transaction to start
@@ -74,12 +74,18 @@ func (g *Groups) OffsetCommit(ctx context.Context, c core.Client, q *kmsg.Offset
 func (g *Groups) TxnOffsetCommit(
 	ctx context.Context, c core.Client, q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard,
 ) *kmsg.TxnOffsetCommitResponse {
-	p, err := g.PartitionOf(q.Group)
+	return g.dispatchCommit(ctx, q.Group, core.ClientRequest{Client: c, Body: q, Guard: guard}).(*kmsg.TxnOffsetCommitResponse)
+}
+
+// dispatchCommit is like dispatch for both kinds of offset commit.
+func (g *Groups) dispatchCommit(ctx context.Context, id string, r core.ClientRequest) kmsg.Response {
+	p, err := g.PartitionOf(id)
 	if err != nil {
-		return Response(q, nil, errcode.CodeOf(err)).(*kmsg.TxnOffsetCommitResponse)
+		return Response(r.Body, nil, errcode.CodeOf(err))
 	}
-	a, code := g.Submit(ctx, p, logcore.Request{Event: core.ClientRequest{Client: c, Body: q, Guard: guard}})
-	return Response(q, a, code).(*kmsg.TxnOffsetCommitResponse)
+	r.HighWatermarks = g.highWatermarks(ctx, r.Body)
+	a, code := g.Submit(ctx, p, logcore.Request{Event: r})
+	return Response(r.Body, a, code)
 }
 
 // OffsetDelete deletes the offsets of topics that the group is not subscribed to.

@@ -62,6 +62,11 @@ func (g *Groups) runTask(ctx context.Context, p kafka.PartitionID, _ kafka.Leade
 		g.Logger.Info("group rebalanced", "group", r.Group, "epoch", r.Epoch, "members", r.Members, "reason", r.Reason())
 		return
 	}
+	if l, ok := task.(core.Lowering); ok {
+		g.Logger.Warn("lowered a committed offset because the partition has lost records", "group", l.Group, "partition", l.TopicPartition,
+			"from", l.From.Offset, "to", l.To, "leader_epoch", l.From.Evidence.Epoch)
+		return
+	}
 	if task, ok := task.(share.Initialize); ok {
 		g.tasks.Go(func() { g.initialize(ctx, p, task) })
 		return

@@ -31,6 +31,8 @@ type Config struct {
 	Compression batch.Compression
 	// Persister is the client that share groups use to reach the share coordinators.
 	Persister Persister
+	// Leaders is used to lower committed offsets that follow lost records. If it is nil, no offset is lowered.
+	Leaders Leaders
 	// Random is the source of member IDs. A member ID is a member's only secret, so use crypto/rand.Reader.
 	Random io.Reader
 	Clock  clock.Clock  // defaults to clock.System
@@ -44,6 +46,7 @@ type Groups struct {
 	config    atomic.Pointer[core.Config]
 	random    io.Reader
 	persister Persister
+	leaders   Leaders
 	metrics   Metrics
 	tasks     sync.WaitGroup // goroutines started by runTask and currentConfig
 	countedAt atomic.Int64   // start of the last member count in Unix ns; 0 forces a recount
@@ -51,7 +54,7 @@ type Groups struct {
 
 // New returns a coordinator that has no partitions yet.
 func New(c Config) *Groups {
-	g := &Groups{random: c.Random, persister: c.Persister}
+	g := &Groups{random: c.Random, persister: c.Persister, leaders: c.Leaders}
 	g.config.Store(&c.Group)
 	g.Runtime = statelog.New(statelog.Options{
 		Topic: Topic, New: core.NewCore, NoopRecord: core.NoopRecord(), World: g.currentConfig, Notify: g.onNote, Do: g.runTask,

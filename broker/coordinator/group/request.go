@@ -11,7 +11,7 @@ import (
 // Request converts a client's request for one group into a request for the core. random is used to generate a member ID.
 func Request(c core.Client, random [16]byte, q kmsg.Request) logcore.Request {
 	if f, ok := q.(*kmsg.OffsetFetchRequest); ok && !f.RequireStable {
-		return logcore.Request{Settled: true, Read: func(s logcore.State) any { return offsetFetchResponse(s.(*core.Core).State, f) }}
+		return logcore.Request{Settled: true, Read: func(s logcore.State) any { return s.(*core.Core).OffsetFetch(f) }}
 	}
 	return logcore.Request{Event: core.ClientRequest{Client: c, Body: q, Random: random}}
 }
@@ -23,14 +23,6 @@ func Response(q kmsg.Request, response any, code errcode.Code) kmsg.Response {
 		a = errorResponse(q, code)
 	}
 	a.SetVersion(q.GetVersion())
-	return a
-}
-
-func offsetFetchResponse(s *core.State, q *kmsg.OffsetFetchRequest) kmsg.Response {
-	a := kmsg.NewPtrOffsetFetchResponse()
-	for i := range q.Groups {
-		a.Groups = append(a.Groups, s.FetchOffsets(&q.Groups[i], false))
-	}
 	return a
 }
 

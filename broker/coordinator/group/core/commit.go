@@ -21,6 +21,8 @@ type committer struct {
 	version       int16
 	// partitions lists the partitions being committed. It is set only for non-classic groups.
 	partitions []kind.Partition
+	// highWatermarks is what the leaders reported for this commit.
+	highWatermarks HighWatermarks
 }
 
 // validateCommit decides whether offsets may be committed. It returns the group if the commit also refreshes the member's session
@@ -62,8 +64,8 @@ func (t *step) validateCommit(c committer) (keepAlive *group, _ errcode.Code) {
 }
 
 // commit writes offsets. For v10, the handler has already resolved topic IDs to names and removed the topics that do not exist.
-func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
-	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, false, q.Version, nil}
+func (t *step) commit(q *kmsg.OffsetCommitRequest, highWatermarks HighWatermarks) *kmsg.OffsetCommitResponse {
+	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, false, q.Version, nil, highWatermarks}
 	if t.modern(q.Group) != nil {
 		for _, topic := range q.Topics {
 			for _, p := range topic.Partitions {
@@ -101,7 +103,7 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 			}
 			pc := code
 			if pc == errcode.None {
-				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c)
+				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, -1, &c, &sender)
 			}
 			r.Partitions = append(r.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
 		}
@@ -111,8 +113,8 @@ func (t *step) commit(q *kmsg.OffsetCommitRequest) *kmsg.OffsetCommitResponse {
 }
 
 // commitInTransaction writes offsets that take effect when the producer's transaction commits. The partition's log validates the producer.
-func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard) *kmsg.TxnOffsetCommitResponse {
-	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, true, q.Version, nil}
+func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.Guard, highWatermarks HighWatermarks) *kmsg.TxnOffsetCommitResponse {
+	sender := committer{q.Group, q.MemberID, q.InstanceID, q.Generation, true, q.Version, nil, highWatermarks}
 	if t.modern(q.Group) != nil {
 		for _, topic := range q.Topics {
 			for _, p := range topic.Partitions {
@@ -141,7 +143,7 @@ func (t *step) commitInTransaction(q *kmsg.TxnOffsetCommitRequest, guard kafka.G
 			}
 			pc := code
 			if pc == errcode.None {
-				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, producer, &c)
+				pc = t.writeOffset(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}, producer, &c, &sender)
 			}
 			r.Partitions = append(r.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(pc)})
 		}
@@ -156,7 +158,7 @@ func (t *step) tooLong(metadata string) bool {
 }
 
 // writeOffset writes one offset, unless its metadata is too long.
-func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committed) errcode.Code {
+func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committed, sender *committer) errcode.Code {
 	if t.tooLong(c.Metadata) {
 		return errcode.OffsetMetadataTooLarge
 	}
@@ -164,8 +166,10 @@ func (t *step) writeOffset(ref offsetRef, producer kafka.ProducerID, c *Committe
 	if was, ok := t.offsets.Get(string(key)); ok && planted.Is(planted.ObsoleteEpoch) {
 		c.LeaderEpoch = was.LeaderEpoch
 	}
+	stateKey := string(key)
 	c.At = t.end
-	t.storeOffset(ref, string(key), producer, c)
+	c.Evidence = t.evidenceFor(ref, stateKey, c, sender)
+	t.storeOffset(ref, stateKey, producer, c)
 	t.write(logcore.Record{Key: key, Value: c.value()})
 	t.out.Commits++
 	return errcode.None

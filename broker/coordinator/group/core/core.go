@@ -25,6 +25,8 @@ type ClientRequest struct {
 	// Guard is the verification guard that allows a TxnOffsetCommitRequest to start its transaction in the partition's log. It is 0 if the log does not
 	// require one.
 	Guard kafka.Guard
+	// HighWatermarks accompanies an offset commit.
+	HighWatermarks HighWatermarks
 }
 
 // maxExpiredPerStep limits the tombstones that one expiration step writes, so that client requests can run between steps.
@@ -33,7 +35,7 @@ const maxExpiredPerStep = 500
 // Clone implements logcore.State.
 func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done} }
 
-// Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored and the events of package core.
+// Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored, LowerOffsets and the events of package core.
 func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	env := Env{
 		NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, UnconfirmedMs: coreEnv.UnconfirmedMs, StaleMetadata: coreEnv.StaleMetadata,
@@ -42,7 +44,7 @@ func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) l
 	switch e := e.(type) {
 	case ClientRequest:
 		env.Random = e.Random
-		return c.done(c.stepRequest(env, Request{Token: token, Client: e.Client, Body: e.Body, Guard: e.Guard}))
+		return c.done(c.stepRequest(env, Request{Token: token, Client: e.Client, Body: e.Body, Guard: e.Guard, HighWatermarks: e.HighWatermarks}))
 	case logcore.Loaded:
 		out := c.State.Step(env, e)
 		out.Timers = append(out.Timers, env.expireFrom("", env.Config.RetentionCheckMs))
@@ -51,7 +53,7 @@ func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) l
 		if e.Timer.Kind == expiryTimer {
 			return c.expire(env, e.Timer.Of)
 		}
-	case TopicsDeleted, TopicsRestored, GroupEvent:
+	case TopicsDeleted, TopicsRestored, GroupEvent, LowerOffsets:
 		out := c.State.Step(env, e)
 		out.Replies = append(out.Replies, logcore.Reply{Token: token})
 		return c.done(out)

@@ -69,6 +69,7 @@ type Committed struct {
 	ExpireMs    int64         // -1 means that offsets.retention.minutes applies
 	TopicID     kafka.TopicID // zero if the record version has no topic ID
 	At          kafka.Offset  // offset of the record in __consumer_offsets
+	Evidence    Evidence
 }
 
 // value encodes the offset like Apache Kafka 4.3 (GroupCoordinatorRecordHelpers.newOffsetCommitRecord).
@@ -79,6 +80,9 @@ func (c *Committed) value() []byte {
 	}
 	if c.ExpireMs != -1 {
 		v.Version = offsetExpiringVersion
+	}
+	if c.Evidence.exists() {
+		v.UnknownTags.Set(tagEvidence, c.Evidence.encode())
 	}
 	return v.AppendTo(make([]byte, 0, 48+len(c.Metadata)))
 }
@@ -98,6 +102,12 @@ func parseCommitted(value []byte, at kafka.Offset) (*Committed, error) {
 	}
 	if v.Version == 1 {
 		c.ExpireMs = v.ExpireTimestamp
+	}
+	if field, ok := wire.Tagged(&v.UnknownTags, tagEvidence); ok {
+		var err error
+		if c.Evidence, err = parseEvidence(field); err != nil {
+			return nil, err
+		}
 	}
 	return c, nil
 }

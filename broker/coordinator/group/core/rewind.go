@@ -19,6 +19,7 @@ func (s *State) Rewind(end func(kafka.TopicPartition) (kafka.TopicID, kafka.Offs
 		case c.Offset > limit:
 			rewound := *c
 			rewound.Offset, rewound.LeaderEpoch = limit, kafka.NoEpoch
+			rewound.Evidence = Evidence{}
 			records = append(records, logcore.Record{Key: ref.key(), Value: rewound.value()})
 		}
 		return true

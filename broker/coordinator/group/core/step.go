@@ -76,6 +76,8 @@ type Request struct {
 	Client Client
 	Body   kmsg.Request
 	Guard  kafka.Guard // see ClientRequest.Guard
+	// HighWatermarks accompanies an offset commit.
+	HighWatermarks HighWatermarks
 }
 
 // Expire is the event that removes offsets and groups whose retention has elapsed. It starts at the group From and writes roughly Limit tombstones at
@@ -133,7 +135,7 @@ type step struct {
 }
 
 // Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, logcore.Fired,
-// logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
+// LowerOffsets, logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
 func (s *State) Step(env Env, e logcore.Event) Effects {
 	if r, ok := e.(Request); ok {
 		return s.stepRequest(env, r)
@@ -157,6 +159,8 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 		}
 	case TopicsRestored:
 		t.topicsRestored(e.Topics)
+	case LowerOffsets:
+		t.lowerOffsets(e)
 	default:
 		panic(fmt.Sprintf("group: unexpected event type %T", e))
 	}
@@ -187,19 +191,15 @@ func (t *step) request(r Request) {
 	case *kmsg.LeaveGroupRequest:
 		t.respond(r.Token, t.leaveGroup(q))
 	case *kmsg.OffsetCommitRequest:
-		t.respond(r.Token, t.commit(q))
+		t.respond(r.Token, t.commit(q, r.HighWatermarks))
 	case *kmsg.TxnOffsetCommitRequest:
-		t.respond(r.Token, t.commitInTransaction(q, r.Guard))
+		t.respond(r.Token, t.commitInTransaction(q, r.Guard, r.HighWatermarks))
 	case *kmsg.OffsetDeleteRequest:
 		t.respond(r.Token, t.deleteOffsets(q))
 	case *kmsg.DeleteGroupsRequest:
 		t.respond(r.Token, t.deleteGroups(q))
 	case *kmsg.OffsetFetchRequest:
-		a := kmsg.NewPtrOffsetFetchResponse()
-		for i := range q.Groups {
-			a.Groups = append(a.Groups, t.FetchOffsets(&q.Groups[i], q.RequireStable))
-		}
-		t.respond(r.Token, a)
+		t.respond(r.Token, t.OffsetFetch(q))
 	default:
 		panic(fmt.Sprintf("group: unexpected request type %T", q))
 	}

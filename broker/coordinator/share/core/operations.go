@@ -27,6 +27,7 @@ type Op struct {
 	Start                   kafka.Offset
 	Complete                int32 // delivery complete count
 	Batches                 []Batch
+	Writer                  Writer
 }
 
 // Result is the result of an operation: either an error or the requested parts of the state.
@@ -38,6 +39,7 @@ type Result struct {
 	// Complete is the number of records at or after Start that are in a terminal state, or -1 if unknown.
 	Complete int32
 	Batches  []Batch // must not be modified
+	Writer   Writer
 }
 
 // Ops is an event that carries operations on share-partitions whose state is in this log. The response is a slice with one result per operation, in
@@ -57,9 +59,9 @@ func (t *step) execute(q *Op) Result {
 		t.initialize(q, d)
 	case Read:
 		if d.maxLeaderEpoch != q.LeaderEpoch {
-			t.save(q.Part, d, &Op{LeaderEpoch: q.LeaderEpoch, Start: d.start, Complete: d.complete}, q.LeaderEpoch)
+			t.save(q.Part, d, &Op{LeaderEpoch: q.LeaderEpoch, Start: d.start, Complete: d.complete, Writer: d.writer}, q.LeaderEpoch)
 		}
-		return Result{StateEpoch: d.stateEpoch, LeaderEpoch: q.LeaderEpoch, Start: d.start, Complete: d.complete, Batches: d.batches}
+		return Result{StateEpoch: d.stateEpoch, LeaderEpoch: q.LeaderEpoch, Start: d.start, Complete: d.complete, Batches: d.batches, Writer: d.writer}
 	case Write:
 		t.save(q.Part, d, q, d.leaderEpoch)
 	case Delete:
@@ -122,7 +124,7 @@ func (t *step) initialize(q *Op, old *partitionState) {
 // save writes the changes to a share-partition as an update record, or as a full snapshot if enough updates have been written since the last
 // snapshot.
 func (t *step) save(p Part, old *partitionState, change *Op, leader int32) {
-	d := &partitionState{snapshotEpoch: old.snapshotEpoch, leaderEpoch: leader, start: max(old.start, change.Start)}
+	d := &partitionState{snapshotEpoch: old.snapshotEpoch, leaderEpoch: leader, start: max(old.start, change.Start), writer: change.Writer}
 	if planted.Is(planted.LateShareStarts) {
 		d.start = change.Start
 	}

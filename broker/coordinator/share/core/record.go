@@ -78,26 +78,33 @@ func (d *partitionState) snapshot() []byte {
 	b := kbin.AppendInt32(kind.NewValue(), d.snapshotEpoch)
 	b = kbin.AppendInt32(kbin.AppendInt32(b, d.stateEpoch), d.leaderEpoch)
 	b = kbin.AppendInt64(kbin.AppendInt64(kbin.AppendInt64(b, int64(d.start)), d.createdMs), d.writtenMs)
-	return appendBatches(b, d.batches, d.complete)
+	return appendBatches(b, d.batches, d.complete, d.writer)
 }
 
 // update encodes a ShareUpdate value, which holds the changes since the snapshot. The other fields of d are stored only in snapshots.
 func (d *partitionState) update() []byte {
 	b := kbin.AppendInt32(kbin.AppendInt32(kind.NewValue(), d.snapshotEpoch), d.leaderEpoch)
-	return appendBatches(kbin.AppendInt64(b, int64(d.start)), d.batches, d.complete)
+	return appendBatches(kbin.AppendInt64(b, int64(d.start)), d.batches, d.complete, d.writer)
 }
 
 // appendBatches appends the trailing fields that both value types share.
-func appendBatches(b []byte, list []Batch, complete int32) []byte {
+func appendBatches(b []byte, list []Batch, complete int32, writer Writer) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(list))
 	for _, s := range list {
 		b = kbin.AppendInt64(kbin.AppendInt64(b, int64(s.First)), int64(s.Last))
 		b = append(kbin.AppendInt16(kbin.AppendInt8(b, s.State), s.Deliveries), 0)
 	}
-	if complete == unset {
-		return append(b, 0)
+	count := len(b)
+	b = append(b, 0)
+	if complete != unset {
+		b[count]++
+		b = tagged.Append(b, 0, kbin.AppendInt32(nil, complete))
 	}
-	return tagged.Append(append(b, 1), 0, kbin.AppendInt32(nil, complete))
+	if writer.Known {
+		b[count]++
+		b = tagged.Append(b, tagWriter, writer.encode())
+	}
+	return b
 }
 
 // parse decodes a value of either type.
@@ -114,14 +121,14 @@ func parse(recordType uint16, value []byte) (*partitionState, error) {
 	if recordType == typeSnapshot {
 		d.createdMs, d.writtenMs = r.Int64(), r.Int64()
 	}
-	d.batches, d.complete = readBatches(&r)
+	d.batches, d.complete, d.writer = readBatches(&r)
 	if err := r.Complete(); err != nil {
 		return nil, fmt.Errorf("invalid record value of %d bytes: %w", len(value), err)
 	}
 	return d, nil
 }
 
-func readBatches(r *kbin.Reader) (list []Batch, complete int32) {
+func readBatches(r *kbin.Reader) (list []Batch, complete int32, writer Writer) {
 	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
 		b := Batch{kafka.Offset(r.Int64()), kafka.Offset(r.Int64()), r.Int8(), r.Int16()}
 		tagged.Skip(r)
@@ -129,9 +136,12 @@ func readBatches(r *kbin.Reader) (list []Batch, complete int32) {
 	}
 	complete = unset
 	tagged.Read(r, func(tag uint32, v *kbin.Reader) {
-		if tag == 0 {
+		switch tag {
+		case 0:
 			complete = v.Int32()
+		case tagWriter:
+			writer = readWriter(v)
 		}
 	})
-	return list, complete
+	return list, complete, writer
 }

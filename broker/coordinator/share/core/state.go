@@ -24,6 +24,7 @@ type partitionState struct {
 	start    kafka.Offset // all earlier records are in a terminal state; -1 if consumption has not started
 	complete int32        // terminal records at or after start; -1 if unknown
 	batches  []Batch
+	writer   Writer
 
 	createdMs, writtenMs int64 // snapshot timestamps; a cold snapshot keeps createdMs
 
@@ -92,6 +93,7 @@ func (s *state) fold(at kafka.Offset, recordType uint16, part string, rec *parti
 	case recordType == typeUpdate:
 		d = *old
 		d.complete, d.updates = rec.complete, old.updates+1
+		d.writer = rec.writer
 		if rec.start != unset {
 			d.start = rec.start
 		}

@@ -71,6 +71,7 @@ func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Op {
 	q := Op{
 		Type: Write, Part: Part{Partition: p.Partition}, StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch,
 		Start: kafka.Offset(p.StartOffset), Complete: p.DeliveryCompleteCount, Batches: make([]Batch, len(p.StateBatches)),
+		Writer: writerIn(&p.UnknownTags),
 	}
 	for i, b := range p.StateBatches {
 		q.Batches[i] = Batch{kafka.Offset(b.FirstOffset), kafka.Offset(b.LastOffset), b.DeliveryState, b.DeliveryCount}
@@ -122,7 +123,7 @@ func add(a kmsg.Response, q *Op, result *Result) {
 		t := &a.Topics[len(a.Topics)-1]
 		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: result.StateEpoch, StartOffset: int64(result.Start),
-			StateBatches: stateBatches(result.Batches),
+			StateBatches: stateBatches(result.Batches), UnknownTags: result.Writer.tags(),
 		})
 	case *kmsg.ReadShareGroupStateSummaryResponse:
 		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
@@ -205,6 +206,7 @@ func leadersRequest(qs []Op) kmsg.Request {
 		q := &qs[i]
 		p := kmsg.WriteShareGroupStateRequestTopicPartition{
 			Partition: q.Partition, StateEpoch: q.StateEpoch, LeaderEpoch: q.LeaderEpoch, StartOffset: int64(q.Start), DeliveryCompleteCount: q.Complete,
+			UnknownTags: q.Writer.tags(),
 		}
 		for _, b := range q.Batches {
 			p.StateBatches = append(p.StateBatches, kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch{
@@ -243,6 +245,7 @@ func ParseResponse(r kmsg.Response, f func(topic kafka.TopicID, partition int32,
 		for _, t := range r.Topics {
 			for _, p := range t.Partitions {
 				a := Result{Err: decodeError(p.ErrorCode, p.ErrorMessage), StateEpoch: p.StateEpoch, Start: kafka.Offset(p.StartOffset), Complete: unset}
+				a.Writer = writerIn(&p.UnknownTags)
 				for _, b := range p.StateBatches {
 					a.Batches = append(a.Batches, Batch{kafka.Offset(b.FirstOffset), kafka.Offset(b.LastOffset), b.DeliveryState, b.DeliveryCount})
 				}
