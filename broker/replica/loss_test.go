@@ -81,6 +81,9 @@ func TestAnInterimLeaderAcceptsNoRecordsThatAFollowerMayHave(t *testing.T) {
 			w.ps.incarnations = &renewals{interim: true}
 			w.publish(topic("a"), partition("a", 0, self, other, third))
 			w.follow(other, from("a", 0, 0))
+			ahead := from("a", 0, 2)
+			ahead.LeaderEpoch, ahead.LastEpoch = 0, 0
+			wantCode(t, w.follow(third, ahead).Err, errcode.NotLeaderOrFollower)
 			wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.NotEnoughReplicas)
 			prove(w)
 			wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.None)

@@ -14,6 +14,17 @@ import (
 // logEnd is the current end of the leader's log. A leader that restarted in the same epoch may already have appended new
 // records in place of the lost ones, so a follower's first fetch is compared with the log end at the restart instead.
 func (l *Leader) ProvesLoss(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offset, logEnd kafka.Offset) bool {
+	return !l.tailUnknown && l.ahead(id, lastEpoch, offset, logEnd)
+}
+
+// HasLostTail reports whether a follower has records that this leader's previous process had sent but not flushed. They were never acknowledged, so that is
+// no loss. The leader must reject the fetch, and is not Writable until the next epoch.
+func (l *Leader) HasLostTail(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offset, logEnd kafka.Offset) bool {
+	return l.tailUnknown && l.ahead(id, lastEpoch, offset, logEnd)
+}
+
+// ahead reports whether a follower has records of this epoch that this leader's process has not sent.
+func (l *Leader) ahead(id kafka.BrokerID, lastEpoch kafka.LeaderEpoch, offset, logEnd kafka.Offset) bool {
 	f := l.follower(id)
 	if f == nil || lastEpoch != l.epoch || planted.Is(planted.TrustLostLog) || planted.Is(planted.ResumeAfterPowerLoss) {
 		return false

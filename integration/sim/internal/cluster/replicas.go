@@ -409,6 +409,9 @@ func (b *Broker) serve(
 		a.Fenced = true
 		return a, nil, true
 	}
+	if p.Leader.HasLostTail(from, fetchReq.LastEpoch, fetchReq.Offset, p.Log.LogEnd()) {
+		return a, nil, false
+	}
 	p.checkNoLossProven(from, fetchReq)
 	a, records = p.respond(fetchReq, p.Log.LogEnd())
 	if !a.OutOfRange && a.Diverging.Epoch == kafka.NoEpoch {
