@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"log"
 	"os"
 	"time"
@@ -18,6 +19,7 @@ import (
 // This build of the binary is for the power loss and clock jump tests (integration/faults/randomized). Environment variables control it:
 //   - KVORUM_POWERLOSS is the directory of the journal that the simulated disk keeps.
 //   - KVORUM_FREEZE makes that disk stall fsyncs occasionally, for up to the given duration.
+//   - KVORUM_FSYNC adds the given duration to every fsync of that disk.
 //   - KVORUM_CLOCK is a file that holds an offset for the wall clock.
 //   - KVORUM_AGED, if it is not empty, shortens the ages and sizes that are constants (see internal/aging).
 //   - KVORUM_PLANTED is the name of a planted bug to enable.
@@ -35,13 +37,8 @@ func init() {
 		if err != nil {
 			log.Fatalf("KVORUM_POWERLOSS: open the journal: %v", err)
 		}
-		if text := os.Getenv("KVORUM_FREEZE"); text != "" {
-			longest, err := time.ParseDuration(text)
-			if err != nil || longest <= 0 {
-				log.Fatalf("KVORUM_FREEZE: %q is not a positive duration", text)
-			}
-			fs.Freeze(longest)
-		}
+		fs.Freeze(durationIn("KVORUM_FREEZE"))
+		fs.Delay(durationIn("KVORUM_FSYNC"))
 		vfs.Default, raft.DragonboatFS = fs, fs.Dragonboat()
 	}
 	if name := os.Getenv("KVORUM_PLANTED"); name != "" {
@@ -53,4 +50,13 @@ func init() {
 		}
 		log.Fatalf("KVORUM_PLANTED: unknown planted bug %q", name)
 	}
+}
+
+// durationIn returns the duration in an environment variable, or 0 if the variable is empty.
+func durationIn(name string) time.Duration {
+	d, err := time.ParseDuration(cmp.Or(os.Getenv(name), "0"))
+	if err != nil || d < 0 {
+		log.Fatalf("%s: %q is not a positive duration", name, os.Getenv(name))
+	}
+	return d
 }

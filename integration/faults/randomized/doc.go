@@ -5,6 +5,6 @@
 // testbed_test.go runs nodes in their own network namespaces and validates the results.
 //
 // TestReferencePowerLossOfAll cuts the power of the whole reference cluster once per round, under records, offset commits and transactions with
-// flush.messages=1. The disks stall briefly and often, so that fsyncs are pending. Some rounds first make a follower truncate its log or recreate the topic,
+// default configs. The disks stall briefly and often, so that fsyncs are pending. Some rounds first make a follower truncate its log or recreate the topic,
 // and some cut the power again during recovery.
 package randomized

@@ -36,7 +36,7 @@ func TestFailedFsyncTakesDirectoryOffline(t *testing.T) {
 	client := cluster.NewClient(t, load.options()...)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	cluster.CreateTopic(ctx, t, admin, count, 1, flushEachRecord, recordsTopic)
+	cluster.CreateTopic(ctx, t, admin, count, 1, nil, recordsTopic)
 	w := &directWriter{address: node.Bootstrap, history: load.history}
 	awaitWrites := func() {
 		for partition := range int32(count) {

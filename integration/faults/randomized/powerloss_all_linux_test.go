@@ -14,9 +14,6 @@ import (
 	"kvorum/integration/kit/cluster"
 )
 
-// flushEachRecord is the topic config with which acknowledged records survive the loss of every page cache.
-var flushEachRecord = map[string]*string{"flush.messages": new("1")}
-
 // outages is the reference cluster with clients that run only while the test needs a load. After a power loss, the controller waits for a third of the
 // session timeout before it accepts the new broker incarnations, and clients would spend that time on failed connections.
 type outages struct {
@@ -25,14 +22,14 @@ type outages struct {
 	counters *counters
 }
 
-// TestReferencePowerLossOfAll cuts the power of the whole reference cluster in each of KVORUM_ROUNDS rounds. The brokers keep their defaults, and the
-// topics have flush.messages=1. No acknowledged record, committed offset or committed transaction may be lost.
+// TestReferencePowerLossOfAll cuts the power of the whole reference cluster in each of KVORUM_ROUNDS rounds. The brokers and the topics keep their
+// defaults. No acknowledged record, committed offset or committed transaction may be lost.
 //
 // Two of three rounds begin with a change that the replay of the write-ahead log must respect. In every fourth round, the power fails again while the
 // nodes recover. The disks stall briefly, so that the power often fails while an fsync is pending.
 func TestReferencePowerLossOfAll(t *testing.T) {
 	o := &outages{powerTestbed: startPowerTestbed(t, testbedOptions{reference: true, idle: true}, "", "60ms")}
-	o.createFlushedTopics()
+	o.createTopics()
 	o.wide, o.counters = newWideTopic(o.testbed), newCounters(o.testbed)
 	preludes := []func(){o.forceTruncation, o.wide.recreate, func() {}}
 	rounds, offset := number(t, "KVORUM_ROUNDS", len(preludes)), number(t, "KVORUM_SEED", 1)-1 // The batches of .ci/soak continue each other's sequence.
@@ -70,27 +67,20 @@ func TestReferencePowerLossOfAll(t *testing.T) {
 		o.wide.acknowledged(), o.wide.incarnations, o.counters.acknowledgedCommits, replays, truncations)
 }
 
-// createFlushedTopics creates the topics of the counters and of the coordinators with flush.messages=1, before they have any records.
-func (o *outages) createFlushedTopics() {
+// createTopics creates the topics of the counters and of the coordinators.
+func (o *outages) createTopics() {
 	client := o.client()
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	for _, topic := range []string{recordsTopic, ordersTopic, copiesTopic} {
-		cluster.CreateTopic(o.ctx, o.t, admin, partitions, numBrokers, flushEachRecord, topic)
+		cluster.CreateTopic(o.ctx, o.t, admin, partitions, -1, nil, topic)
 	}
 	err := cluster.Until(o.ctx, recoveryTimeout, func(ctx context.Context) error {
 		// Looking up a coordinator creates its topic.
-		if err := errors.Join(admin.FindGroupCoordinators(ctx, nodeGroup).Error(), admin.FindTxnCoordinators(ctx, counterID).Error()); err != nil {
-			return err
-		}
-		responses, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "flush.messages", Value: new("1")}}, "__consumer_offsets", "__transaction_state")
-		for _, r := range responses {
-			err = errors.Join(err, r.Err)
-		}
-		return err
+		return errors.Join(admin.FindGroupCoordinators(ctx, nodeGroup).Error(), admin.FindTxnCoordinators(ctx, counterID).Error())
 	})
 	if err != nil {
-		o.t.Fatalf("set flush.messages for the coordinators' topics: %v", err)
+		o.t.Fatalf("create the coordinators' topics: %v", err)
 	}
 }
 

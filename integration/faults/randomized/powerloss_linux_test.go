@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/config"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
 	"kvorum/integration/kit/process"
@@ -76,15 +77,12 @@ func (p *powerTestbed) powerOffAll() {
 	}
 }
 
-// flushed makes brokers fsync each batch before acknowledging it, which is required to survive the simultaneous loss of all page caches.
-var flushed = map[string]string{"log.flush.interval.messages": "1"}
-
 // TestPowerLossOfAll cuts the power of all nodes simultaneously, with each batch fsynced before it is acknowledged. The disks stall for longer than
 // the election and session timeouts, so that the active controller changes while brokers return. This is the situation in which partitions risk
 // staying leaderless. One loss takes 20 s.
 func TestPowerLossOfAll(t *testing.T) {
 	testtier.Soak(t, "KVORUM_ROUNDS") // TestReferencePowerLossOfAll runs for every change.
-	p, losses := startPowerTestbed(t, testbedOptions{properties: flushed}, "", "2s"), max(1, number(t, "KVORUM_ROUNDS", 1)/20)
+	p, losses := startPowerTestbed(t, testbedOptions{}, "", "2s"), max(1, number(t, "KVORUM_ROUNDS", 1)/20)
 	for range losses {
 		p.awaitInSync()
 		time.Sleep(p.upTo(500 * time.Millisecond)) // Let unsynced data accumulate.
@@ -113,7 +111,7 @@ func (p *powerTestbed) reportLosses() {
 // records that it lost, and the history must detect that. It takes 10 s.
 func TestPowerLossDetectsPlantedBug(t *testing.T) {
 	testtier.Soak(t)
-	p := startPowerTestbed(t, testbedOptions{}, planted.ResumeAfterPowerLoss.String(), "")
+	p := startPowerTestbed(t, testbedOptions{properties: map[string]string{config.LogFlushBeforeAck: "false"}}, planted.ResumeAfterPowerLoss.String(), "")
 	p.load.finish()
 	for round := range 20 {
 		p.awaitInSync()

@@ -22,7 +22,7 @@ func TestPowerLossLowersCommittedOffsets(t *testing.T) {
 	t.Parallel()
 	const topic, group, partitions, perRound = "clicks", "billing", 16, 100
 	ctx, journal := t.Context(), filepath.Join(t.TempDir(), "journal")
-	node := cluster.FormatSingleOf(ctx, t, cluster.PlantedBinary(t), flushed)
+	node := cluster.FormatSingleOf(ctx, t, cluster.PlantedBinary(t), nil)
 	node.Server.(*cluster.Node).Wrap = []string{"env", "KVORUM_POWERLOSS=" + journal}
 	node.StartReady(ctx, t)
 	clients := cluster.Connect(t, []string{node.Bootstrap}, kgo.RecordPartitioner(kgo.ManualPartitioner()))

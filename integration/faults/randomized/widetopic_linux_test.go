@@ -28,7 +28,7 @@ const (
 	widePause        = 10 * time.Millisecond
 )
 
-// wideTopic is a topic with many partitions, small segments and flush.messages=1, which can be deleted and created again under the same name.
+// wideTopic is a topic with many partitions and small segments, which can be deleted and created again under the same name.
 type wideTopic struct {
 	*testbed
 	admin        *kadm.Client
@@ -49,7 +49,6 @@ func newWideTopic(s *testbed) *wideTopic {
 
 func (w *wideTopic) create() {
 	configs := map[string]*string{"segment.bytes": new("1048576"), "segment.ms": new("3000")}
-	maps.Copy(configs, flushEachRecord)
 	cluster.CreateTopic(w.ctx, w.t, w.admin, widePartitions, numBrokers, configs, wideTopicName)
 	w.history = history.New()
 	w.incarnations++

@@ -12,9 +12,13 @@ import (
 // Freeze before using the file system.
 func (s *FS) Freeze(longest time.Duration) { s.longest = longest }
 
+// Delay makes every fsync take longer by latency. Call it before using the file system.
+func (s *FS) Delay(latency time.Duration) { s.latency = latency }
+
 // waitForStall waits until an fsync may start. It must be called before any other step of the fsync, so that data written during the stall is not mistaken
 // for data that the fsync covers.
 func (s *FS) waitForStall() {
+	time.Sleep(s.latency)
 	if s.longest > 0 {
 		time.Sleep(stallRemaining(s.longest, time.Now()))
 	}

@@ -23,6 +23,8 @@ type FS struct {
 	killSwitch
 	dir  string // journal directory
 	boot string // appended to the boot ID: the number of power losses so far
+	// latency is the argument of Delay.
+	latency time.Duration
 	// longest is the argument of Freeze, or 0 if the disk never freezes.
 	longest time.Duration
 	// journalOnly is set by SyncJournalOnly.

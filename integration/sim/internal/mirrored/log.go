@@ -14,7 +14,8 @@ import (
 
 const logDir = "/mirrored-0"
 
-var defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+// defaultConfig opts out of flushing, so that a power loss tears segments.
+var defaultConfig = storage.NewLogConfig(config.Layers{}, map[string]string{config.FlushBeforeAck: "false"})
 
 func (w *world) newDisk() *vfs.MemFS {
 	fs := vfs.NewCrashableMem()

@@ -179,11 +179,13 @@ func (w *world) toggleTiering() {
 }
 
 var (
-	defaultConfig = storage.NewLogConfig(config.Layers{}, nil)
+	// unflushed opts out of flushing, so that a power loss can remove records.
+	unflushed     = config.Layers{Cluster: map[string]string{config.LogFlushBeforeAck: "false"}}
+	defaultConfig = storage.NewLogConfig(unflushed, nil)
 	// ownRetentionConfig does not take retention.ms from the broker's defaults, so its leader can apply that limit while no other replica responds.
-	ownRetentionConfig = storage.NewLogConfig(config.Layers{}, map[string]string{"retention.ms": "-1"})
+	ownRetentionConfig = storage.NewLogConfig(unflushed, map[string]string{"retention.ms": "-1"})
 	// onceDisabledConfig is the config of a topic on which remote.log.delete.on.disable remains set.
-	onceDisabledConfig = storage.NewLogConfig(config.Layers{}, map[string]string{"remote.log.delete.on.disable": "false"})
+	onceDisabledConfig = storage.NewLogConfig(unflushed, map[string]string{"remote.log.delete.on.disable": "false"})
 )
 
 // withTiering returns the same limits for a topic whose tiered storage has been disabled at least once.
