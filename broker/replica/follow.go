@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"slices"
-
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
@@ -27,17 +25,7 @@ func (p *Partition) NextFetch() (follower.Request, bool) {
 		ask.LastEpoch = 0
 	}
 	stale := p.follower.Stale()
-	return follower.Request{
-		FetchRequest: ask, Full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), Stale: stale,
-		Unflushed: p.mustFlushToJoin(p.follower, ask, p.Log()),
-	}, ok
-}
-
-// mustFlushToJoin reports whether the replica's log, or a repair copy that fetches as the replica, must be flushed before a fetch.
-func (p *Partition) mustFlushToJoin(f *core.Follower, q core.FetchRequest, l *storage.Log) bool {
-	state := p.owner.image.Load().Partition(p.topicID, p.name.Partition)
-	awaited := state != nil && state.Reassigning() && !slices.Contains(state.ISR, p.owner.self)
-	return awaited && f.MustFlushToJoin(q, l.RecoveryPoint(), p.owner.nowMs())
+	return follower.Request{FetchRequest: ask, Full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), Stale: stale}, ok
 }
 
 // ApplyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in
@@ -77,7 +65,6 @@ func (p *Partition) decide(requested core.FetchRequest, a core.FetchResponse) (c
 	if p.follower == nil || p.gone != nil {
 		return core.LogChange{}, false
 	}
-	a.ReceivedMs = p.owner.nowMs()
 	return p.follower.HandleResponse(requested, a, p.position(), p.epochEnd)
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"sync"
 
-	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
@@ -66,10 +65,6 @@ func (p rebuildable) CopyJournal(dir string) error {
 	return p.owner.journal.copyEntry(p.Partition, dir)
 }
 func (p rebuildable) TierOf(l *storage.Log) follower.Tier { return p.tierOf(l) }
-
-func (p rebuildable) MustFlushToJoin(f *core.Follower, q core.FetchRequest, l *storage.Log) bool {
-	return p.mustFlushToJoin(f, q, l)
-}
 
 func (p rebuildable) State() rebuild.State {
 	p.mu.Lock()

@@ -16,7 +16,6 @@ type Task uint8
 // The comment of each task describes one completion.
 const (
 	Checkpoint              Task = iota // wrote an offset checkpoint of a log directory
-	FlushSweep                          // flushed a log that had unflushed records
 	WALCheckpoint                       // flushed the logs that had entries in the write-ahead log
 	Retention                           // removed expired segments
 	LocalRetention                      // removed local segments of a tiered partition
@@ -55,7 +54,6 @@ const (
 
 var names = [Tasks]string{
 	Checkpoint:              "checkpoint",
-	FlushSweep:              "flush_sweep",
 	WALCheckpoint:           "wal_checkpoint",
 	Retention:               "retention",
 	LocalRetention:          "local_retention",

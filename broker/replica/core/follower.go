@@ -22,13 +22,10 @@ type Follower struct {
 	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note. Apache Kafka and earlier releases send no notes.
 	leaderLoss  uint32
 	leaderNotes bool
-	// committed is the high watermark in the leader's latest response, which arrived at committedMs.
-	committed   kafka.Offset
-	committedMs int64
+	// committed is the high watermark in the leader's latest response.
+	committed kafka.Offset
 	// caughtUp is true once the log has reached that high watermark in this epoch.
 	caughtUp bool
-	// flushDueMs is the time from which MustFlushToJoin requires a flush.
-	flushDueMs int64
 }
 
 // NewFollower returns a follower for the given leader epoch.
@@ -56,25 +53,6 @@ func (f *Follower) Matched() bool { return f.leader.Known() }
 // That leader cannot have added the follower to the ISR.
 func (f *Follower) CatchingUp() bool { return f.Matched() && !f.caughtUp }
 
-// joinWindowMs is how long a follower that has caught up and flushed can join the ISR without another flush. It falls behind during each flush, so it would
-// otherwise never reach the high watermark of a busy partition. The window is long, because a throttled follower catches up slowly.
-const joinWindowMs = 5 * 60_000
-
-// MustFlushToJoin reports whether a replica that a reassignment waits for must flush its log before it sends a fetch. If the fetch completes the reassignment,
-// the old replicas are deleted, and one power loss could otherwise destroy records that had long been on disk.
-func (f *Follower) MustFlushToJoin(q FetchRequest, recoveryPoint kafka.Offset, nowMs int64) bool {
-	switch {
-	case !f.Matched(): // Without the leader's high watermark, any fetch may be the last one.
-		return recoveryPoint < q.Offset
-	case q.Offset < f.committed:
-		return false
-	case recoveryPoint >= q.Offset:
-		f.flushDueMs = f.committedMs + joinWindowMs
-		return false
-	}
-	return nowMs >= f.flushDueMs
-}
-
 // reach records that the log ends at the given offset.
 func (f *Follower) reach(end kafka.Offset) {
 	f.caughtUp = f.caughtUp || f.leader.Known() && end >= f.committed
@@ -84,7 +62,7 @@ func (f *Follower) reach(end kafka.Offset) {
 func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
 
 // Rebuilt records that the log has been replaced.
-func (f *Follower) Rebuilt() { f.stale, f.leader, f.flushDueMs = false, deletion.LeaderView{}, 0 }
+func (f *Follower) Rebuilt() { f.stale, f.leader = false, deletion.LeaderView{} }
 
 // Position describes the end of a follower's log.
 type Position struct {
@@ -149,8 +127,6 @@ type FetchResponse struct {
 	HighWatermark, LogStart, LogEnd kafka.Offset
 	// Records is true if the response contains records.
 	Records bool
-	// ReceivedMs is when the response arrived.
-	ReceivedMs int64
 	// Note is nil if the response has none.
 	Note *deletion.Note
 }
@@ -222,7 +198,7 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 
 // follow handles a response at an offset where the two logs match.
 func (f *Follower) follow(requested FetchRequest, a FetchResponse, at Position) LogChange {
-	f.leader, f.committed, f.committedMs = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark, a.ReceivedMs
+	f.leader, f.committed = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark
 	f.reach(at.End)
 	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue

@@ -15,9 +15,7 @@ type Request struct {
 	core.FetchRequest
 	// Full is true if the replica accepts no records, because its disk is full or it is Stale (core.Follower.Stale).
 	Full, Stale bool
-	// Unflushed is true if the fetch could complete a reassignment, and must wait until the log has been flushed.
-	Unflushed bool
-	maxBytes  int32 // set by the fetcher
+	maxBytes    int32 // set by the fetcher
 }
 
 // Encode implements fetch.Position.
@@ -81,11 +79,6 @@ func (f *fetcher) updatePosition(l *fetchState) {
 	q, ok := l.partition.NextFetch()
 	if !ok {
 		f.session.Forget(&l.entry)
-		return
-	}
-	if q.Unflushed { // The flush can cover a whole segment, so the other partitions must not wait for it.
-		l.partition.Log().RequestFlush()
-		f.backOff(l)
 		return
 	}
 	if q.Full {

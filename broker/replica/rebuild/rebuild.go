@@ -8,7 +8,6 @@ import (
 
 	"kvorum/broker/background"
 	backgroundcore "kvorum/broker/background/core"
-	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
@@ -36,8 +35,6 @@ type Partition interface {
 	ReadJournal(dir string)
 	CopyJournal(dir string) error
 
-	// MustFlushToJoin reports whether a log that fetches as the replica must be flushed before a fetch.
-	MustFlushToJoin(*core.Follower, core.FetchRequest, *storage.Log) bool
 	// TierOf returns nil unless a copy may start after a remote segment.
 	TierOf(*storage.Log) follower.Tier
 }

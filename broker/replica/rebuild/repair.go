@@ -152,17 +152,11 @@ func (c *fetchedCopy) Log() (*storage.Log, error) { return c.log, nil }
 // Close implements RepairCopy.
 func (c *fetchedCopy) Close() { c.source.Close() }
 
-// nextFetch returns what the copy requests next. It flushes the copy first if that fetch could complete a reassignment.
+// nextFetch returns what the copy requests next.
 func (c *fetchedCopy) nextFetch() (core.FetchRequest, error) {
 	requested, ok := c.follower.NextFetch(follower.PositionOf(c.log))
-	switch {
-	case !ok:
+	if !ok {
 		return requested, ErrLeaderChanged
-	case c.replicaLog != nil && c.r.p.MustFlushToJoin(c.follower, requested, c.log):
-		if err := c.log.Flush(); err != nil {
-			return requested, err
-		}
-		return c.nextFetch() // The follower must see the new recovery point.
 	}
 	return requested, nil
 }
@@ -235,7 +229,6 @@ func (c *fetchedCopy) fetch(ctx context.Context) (fetched, error) {
 		return fetched{}, err
 	}
 	r := c.r
-	a.ReceivedMs = r.nowMs()
 	d, ok := c.follower.HandleResponse(requested, a, follower.PositionOf(c.log), follower.EpochEndsOf(c.log))
 	if !ok {
 		return fetched{}, ErrLeaderChanged

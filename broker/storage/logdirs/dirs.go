@@ -460,6 +460,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	}
 	e.flushedMs.Store(d.nowMs())
 	e.log.Store(l)
+	advanceRecoveryPoint(e.parent, l)
 	if l.Loss() != nil && l.LogEnd() < e.recovery { // A concurrent periodic checkpoint may have restored the old recovery point.
 		d.probe(e.parent)
 	}

@@ -2,12 +2,8 @@ package logdirs
 
 import (
 	"context"
-	"time"
 
 	"kvorum/broker/storage"
-	"kvorum/internal/aging"
-	"kvorum/internal/periodic"
-	"kvorum/internal/vfs"
 )
 
 // noteUnflushed queues a log for a background flush. The log's locks are held.
@@ -64,39 +60,10 @@ func (d *Dirs) flushOld(ctx context.Context) {
 	}
 }
 
-// A sweep spreads its flushes over sweepSpread, and the next one starts sweepPause after it.
-const (
-	sweepSpread = 4 * time.Minute
-	sweepPause  = time.Minute
-)
-
-// sweep flushes every log of a directory that has unflushed records. After a power loss, recovery must treat damage above the recovery point as a torn
-// write, and discards the records behind it. Without sweeps, that would apply to the whole active segment, which can be a week old. The operating system has
-// already written most of the data, so the fsyncs are cheap.
-func (d *Dirs) sweep(ctx context.Context, dir *directory) {
-	dirty := d.list(func(e *logEntry) bool { return e.parent == dir && e.dirtyLog() != nil })
-	for _, e := range dirty {
-		if !d.pause(ctx, aging.Scale(sweepSpread)/time.Duration(len(dirty))) {
-			return
-		}
-		// A log that lacks disk space or file descriptors for a flush goes offline for a while, which a sweep is not worth.
-		if dir.low() {
-			return
-		}
-		if l := e.dirtyLog(); l != nil && l.Err() == nil {
-			err := l.Flush()
-			if vfs.Exhausted(err) {
-				return
-			}
-			periodic.FlushSweep.DoneIf(err == nil)
-		}
+// advanceRecoveryPoint requests a flush of a recovered log whose records are all durable. After another power loss, recovery would otherwise take damage
+// in those records for a torn write. A log whose flush runs out of disk space goes offline for a while, which this is not worth.
+func advanceRecoveryPoint(dir *directory, l *storage.Log) {
+	if l.Config().FlushMessages == 1 && l.RecoveryPoint() < l.LogEnd() && !dir.low() {
+		l.RequestFlush()
 	}
-}
-
-// dirtyLog returns the log if it is open and has unflushed records, and otherwise nil.
-func (e *logEntry) dirtyLog() *storage.Log {
-	if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
-		return l
-	}
-	return nil
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/internal/aging"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -19,7 +18,6 @@ func (d *Dirs) Run(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, dir := range d.dirs {
 		work.Go(func() { d.awaitConfig(ctx); d.recoverAll(ctx, dir) })
-		work.Go(func() { d.every(ctx, aging.Scale(sweepPause), aging.Scale(sweepPause), func() { d.sweep(ctx, dir) }) })
 		if dir.wal != nil {
 			work.Go(func() { d.maintainWAL(ctx, dir) })
 		}
@@ -186,7 +184,7 @@ const closeConcurrency = 64
 // dirtyLogs returns the number of logs that have unflushed records.
 func dirtyLogs(all []*logEntry) (n int) {
 	for _, e := range all {
-		if e.dirtyLog() != nil {
+		if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
 			n++
 		}
 	}

@@ -30,7 +30,6 @@ var tasks = []task{
 	{name: "remote_copy", metric: "kafka_broker_topic_remote_copy_bytes_total", within: short, needs: Features{Tiered: true}},
 	{name: "balancer_evaluation", metric: "kvorum_balancer_evaluations_total", within: short, needs: Features{Balancer: true}},
 	{name: periodic.Checkpoint.String(), within: short},
-	{name: periodic.FlushSweep.String(), within: short, needs: Features{Hooks: true}},
 	{name: periodic.WALCheckpoint.String(), within: long, needs: Features{Flushed: true}},
 	{name: periodic.Retention.String(), within: long},
 	{name: periodic.LocalRetention.String(), within: long, needs: Features{Tiered: true}},
