@@ -68,7 +68,7 @@ in_memory() {
   export TMPDIR=$memory_directory
 }
 
-# trim_paths keeps the source directory out of the build cache keys. Otherwise, the upgrade tests would compile every package of the previous commit again.
+# trim_paths keeps the source directory out of the build cache keys. Otherwise, the upgrade tests would compile every package of an earlier release again.
 trim_paths() {
   GOFLAGS="$(go env GOFLAGS) -trimpath"
   export GOFLAGS

@@ -27,8 +27,6 @@ import (
 )
 
 const (
-	// lastRelease is the release from which the working tree is upgraded, and to which it is downgraded.
-	lastRelease = "741bd2d3"
 	// jobVariable passes a job's file to the process that performs it.
 	jobVariable = "KVORUM_TORTURE_JOB"
 	planFile    = "plan.json"
@@ -90,7 +88,7 @@ func jobFromEnvironment(t *testing.T) job {
 	j := job{Binary: os.Getenv("KVORUM_TORTURE_BINARY"), Previous: os.Getenv("KVORUM_TORTURE_PREVIOUS")}
 	j.Plan, j.Limit = planFromEnvironment(t)
 	if j.Binary == "" {
-		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, lastRelease)
+		j.Binary, j.Previous = cluster.PlantedBinary(t), cluster.ReleaseBinary(t, cluster.LastRelease)
 	}
 	for _, binary := range []string{j.Binary, cmp.Or(j.Previous, j.Binary)} {
 		if err := exec.Command(binary, "version").Run(); err != nil {

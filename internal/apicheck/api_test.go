@@ -17,7 +17,7 @@ import (
 )
 
 // releases are the commits whose API must keep working.
-var releases = flag.String("releases", "9c5ee7c,9e5e26f,741bd2d3", "comma-separated commits to compare with")
+var releases = flag.String("releases", "9c5ee7c,9e5e26f,741bd2d3,3a8b9129", "comma-separated commits to compare with")
 
 // superseded lists the incompatible changes that a later release has already shipped, and that cannot be undone without breaking that release.
 var superseded = map[string][]string{

@@ -17,12 +17,18 @@ const (
 	First Release = iota
 	Second
 	V090
+	V0100
 	// Current is this release.
 	Current
 )
 
 // names holds the name of each earlier release, followed by its other names.
-var names = [Current][]string{First: {"9c5ee7c"}, Second: {"9e5e26f"}, V090: {"0.9.0", "v0.9.0", "741bd2d3"}}
+var names = [Current][]string{
+	First:  {"9c5ee7c"},
+	Second: {"9e5e26f"},
+	V090:   {"0.9.0", "v0.9.0", "741bd2d3"},
+	V0100:  {"0.10.0", "v0.10.0", "3a8b9129"},
+}
 
 // String returns the version number or the commit of an earlier release.
 func (r Release) String() string {

@@ -60,7 +60,7 @@ func (b Broker) release() (_ release.Release, kvorum bool) {
 	}
 	switch {
 	case image.HasFeature(b.Features, image.FeatureProducerReset):
-		return release.Current, true
+		return release.V0100, true
 	case image.HasFeature(b.Features, image.FeatureMirror):
 		return release.V090, true
 	case b.Software != "kvorum":

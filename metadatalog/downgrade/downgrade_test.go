@@ -35,7 +35,7 @@ func TestFeaturesInUse(t *testing.T) {
 		"a tiered topic":    {record: tiered, safe: release.V090, marked: release.V090, rejected: []string{"9c5ee7c", "9e5e26f"}},
 		"a mirror topic":    {record: mirrored(mirror.Mirroring), safe: release.V090, marked: release.V090, rejected: []string{"9c5ee7c", "9e5e26f", "kafka"}},
 		"a promoted mirror": {record: mirrored(mirror.Promoted)},
-		"a retention hold":  {record: retentionhold.Place(id, "orders", retentionhold.QuorumRecovery).Record, safe: release.Current, marked: release.Current},
+		"a retention hold":  {record: retentionhold.Place(id, "orders", retentionhold.QuorumRecovery).Record, safe: release.V0100, marked: release.V0100},
 		"transactions":      {record: transactions, safe: release.Second, rejected: []string{"9c5ee7c"}},
 		"a feature level":   {record: &record.FeatureLevelRecord{Name: image.FeatureShareVersion, FeatureLevel: 2}, safe: release.Second},
 	} {

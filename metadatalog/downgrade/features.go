@@ -59,12 +59,12 @@ type feature struct {
 var features = []feature{
 	{
 		// A recovery can happen during a rolling upgrade, so the controller must accept the brokers that have not been upgraded yet.
-		name: "retention holds", since: release.Current, refusal: byMark, inUse: heldTopic,
+		name: "retention holds", since: release.V0100, refusal: byMark, inUse: heldTopic,
 		effect: "ignores the hold, and deletes records under a retention that may be outdated",
 		remedy: "review and release the holds with `kvorum topic retention-hold`",
 	},
 	{
-		name: "producer resets", since: release.Current, refusal: byMark | byController, inUse: promotedTopic,
+		name: "producer resets", since: release.V0100, refusal: byMark | byController, inUse: promotedTopic,
 		effect: "can take a new producer for a mirrored one, and discard its records as duplicates",
 		remedy: "none",
 	},

@@ -16,7 +16,7 @@ func TestReleaseMarksSurviveRestartsUntilTheyAreLowered(t *testing.T) {
 		required release.Release
 		lower    bool
 		marks    int
-	}{{release.V090, true, 2}, {release.Current, true, 4}, {release.First, false, 4}, {release.V090, true, 2}, {release.First, true, 0}} {
+	}{{release.V090, true, 2}, {release.V0100, true, 4}, {release.First, false, 4}, {release.V090, true, 2}, {release.First, true, 0}} {
 		d := mustOpenDirs(t, dirsOptions(t, vfs.Default, path))
 		if len(d.partitions) > 0 {
 			t.Errorf("a mark was opened as a partition: %v", d.partitions)
@@ -30,6 +30,14 @@ func TestReleaseMarksSurviveRestartsUntilTheyAreLowered(t *testing.T) {
 		if marks, _ := filepath.Glob(filepath.Join(path, "*DO-NOT-REMOVE*")); len(marks) != step.marks {
 			t.Fatalf("after %+v, the directory has the marks %q", step, marks)
 		}
+	}
+}
+
+// Release 0.10.0 starts only if it knows every mark, so the names of its own marks must never change.
+func TestMarksOfAPublishedReleaseKeepTheirNames(t *testing.T) {
+	const want = "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-0.9.0-0"
+	if got := releaseMarks(release.V0100); got[0] != want || got[1] != want+"0" {
+		t.Errorf("the marks that require 0.10.0 are %q", got)
 	}
 }
 

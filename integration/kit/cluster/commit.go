@@ -13,6 +13,9 @@ import (
 	"kvorum/internal/testtier"
 )
 
+// LastRelease is the commit of the latest release, from which the tests upgrade and to which they downgrade. LastVersion is its version.
+const LastRelease, LastVersion = "3a8b9129", "0.10.0"
+
 // BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The suite's next call overwrites the binary.
 // If the commit is missing, the error wraps ErrNoCommit.
 func BuildCommit(revision string) (binary, commit string, err error) {

@@ -15,12 +15,9 @@ type build struct {
 	err            error
 }
 
-// built returns the build that this package's tests upgrade from.
-var built = sync.OnceValue(func() (b build) {
+// requested returns the build that KVORUM_PREVIOUS names.
+var requested = sync.OnceValue(func() (b build) {
 	revision := os.Getenv("KVORUM_PREVIOUS")
-	if revision == "" {
-		revision = "HEAD~1"
-	}
 	if info, err := os.Stat(revision); err == nil && info.Mode().IsRegular() {
 		b.binary, b.commit = revision, revision
 		return b
@@ -29,12 +26,14 @@ var built = sync.OnceValue(func() (b build) {
 	return b
 })
 
-// previous builds the binary of the previous commit and returns its path and the commit. KVORUM_PREVIOUS can name another commit or an existing
-// kvorum binary.
+// previous returns the binary of the last release and its commit. KVORUM_PREVIOUS can name another commit or an existing kvorum binary.
 func previous(t *testing.T) (binary, commit string) {
 	t.Helper()
 	testtier.Peers(t)
-	b := built()
+	if os.Getenv("KVORUM_PREVIOUS") == "" {
+		return cluster.ReleaseBinary(t, cluster.LastRelease), cluster.LastRelease
+	}
+	b := requested()
 	cluster.CheckBuild(t, b.err)
 	return b.binary, b.commit
 }

@@ -19,36 +19,55 @@ import (
 	"kvorum/internal/testtier"
 )
 
-// releases lists the commits whose data every later version must be able to open.
-var releases = []string{"9c5ee7c", "9e5e26f", "741bd2d3"}
+// olderReleases lists the releases before the last one. Every later version must be able to open their data too.
+var olderReleases = []string{"9c5ee7c", "9e5e26f", "741bd2d3"}
 
-// TestDirectoriesOfReleasesOpenIntact writes data to a six-process cluster of each release and upgrades it in three ways. Records, committed offsets,
-// transactions and configs must be unchanged, the same idempotent producer must continue, and the cluster must become healthy without an operator.
+// TestDirectoriesOfReleasesOpenIntact upgrades a cluster of each release after a clean shutdown and after a crash, and a cluster of the last release
+// with a rolling restart.
 func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
 	testtier.Peers(t)
-	for _, release := range releases {
+	for _, release := range append(slices.Clone(olderReleases), cluster.LastRelease) {
 		t.Run(release, func(t *testing.T) {
 			binary := cluster.ReleaseBinary(t, release)
-			roll := (*releaseCluster).rollWithBalancer
-			if release == releases[0] {
-				roll = (*releaseCluster).roll
+			upgrades := map[string]func(*releaseCluster){
+				"clean shutdown": func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
+				"crash":          func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
 			}
-			for name, upgrade := range map[string]func(*releaseCluster){
-				"rolling restart": roll,
-				"clean shutdown":  func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
-				"crash":           func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
-			} {
+			if release == cluster.LastRelease {
+				upgrades["rolling restart"] = (*releaseCluster).rollWithBalancer
+			}
+			for name, upgrade := range upgrades {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel() // The next release is built only after these subtests have finished.
-					r := startRelease(t, binary)
-					upgrade(r)
-					r.Install(cluster.Binary(t))
-					r.AwaitHealthy(r.ctx)
-					r.verify()
+					checkUpgrade(t, binary, upgrade)
 				})
 			}
 		})
 	}
+}
+
+// TestRollingUpgradeFromOlderReleases skips the releases in between.
+func TestRollingUpgradeFromOlderReleases(t *testing.T) {
+	testtier.Soak(t)
+	for _, release := range olderReleases {
+		t.Run(release, func(t *testing.T) {
+			roll := (*releaseCluster).rollWithBalancer
+			if release == olderReleases[0] {
+				roll = (*releaseCluster).roll
+			}
+			checkUpgrade(t, cluster.ReleaseBinary(t, release), roll)
+		})
+	}
+}
+
+// checkUpgrade writes data to a six-process cluster of a release and upgrades it. Records, committed offsets, transactions and configs must be unchanged,
+// the same idempotent producer must continue, and the cluster must become healthy without an operator.
+func checkUpgrade(t *testing.T, binary string, upgrade func(*releaseCluster)) {
+	r := startRelease(t, binary)
+	upgrade(r)
+	r.Install(cluster.Binary(t))
+	r.AwaitHealthy(r.ctx)
+	r.verify()
 }
 
 const (

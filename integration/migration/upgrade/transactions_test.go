@@ -17,8 +17,8 @@ import (
 	"kvorum/integration/kit/peer"
 )
 
-// TestTransactionsWhileBrokersRoll upgrades three brokers from the previous commit with a rolling restart, during which transactions must keep
-// working. If the previous commit does not support transactions, they must become available with the last broker. Until then no broker may return a
+// TestTransactionsWhileBrokersRoll upgrades three brokers from the last release with a rolling restart, during which transactions must keep
+// working. If that release does not support transactions, they must become available with the last broker. Until then no broker may return a
 // transaction coordinator, because the old brokers would reject its records.
 func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	before, commit := previous(t)

@@ -17,7 +17,7 @@ import (
 // waitTimeout limits each wait for an operation that is normally quick.
 const waitTimeout = 2 * time.Minute
 
-// TestRollingUpgradeUnderLoad formats and starts three controllers with the previous commit's binary and upgrades them one at a time under load. The
+// TestRollingUpgradeUnderLoad formats and starts three controllers with the last release's binary and upgrades them one at a time under load. The
 // first controller is also downgraded and upgraded again. The voter set must then be changeable without any further step. After such a change, a
 // binary that does not support it must fail to start.
 func TestRollingUpgradeUnderLoad(t *testing.T) {

@@ -3,20 +3,18 @@ package helm
 import (
 	"testing"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testtier"
 )
 
-// The last release, and its image.
-const (
-	releaseCommit = "741bd2d3"
-	releaseImage  = "kvorum:0.9.0"
-)
+// releaseImage is the image of the last release.
+const releaseImage = "kvorum:" + cluster.LastVersion
 
 // TestUpgradeFromReleaseAndRollback upgrades the chart and the image of the last release to this commit's, and rolls both back.
 func TestUpgradeFromReleaseAndRollback(t *testing.T) {
 	testtier.Soak(t)
 	inBothLayouts(t, func(k *kubernetes, l layout) {
-		k.sh("helm install kvorum " + k.LoadRelease(releaseCommit) + " --timeout 8m --wait --set mode=" + l.mode)
+		k.sh("helm install kvorum " + k.LoadRelease(cluster.LastRelease) + " --timeout 8m --wait --set mode=" + l.mode)
 		first := k.pod(l.first)
 		load := k.startLoad(first)
 		check := func(wantRelease bool) {

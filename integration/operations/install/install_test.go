@@ -11,13 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testrepo"
 	"kvorum/internal/testtier"
 )
-
-// lastRelease is the commit whose Debian package is installed first and then upgraded. Update it at each release. The test needs a clone
-// with full history.
-const lastRelease = "741bd2d3"
 
 const installPage, buildHeading = "docs/get-started/install.md", "Building the packages"
 
@@ -69,7 +66,7 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{page: readPage(t, installPage), debian: filepath.Join(work, "debian")}
 	testtier.Needs(t, "a minimal Debian system", bootstrap(t.Context(), f.debian))
 	released := clone(t, filepath.Join(work, "released"))
-	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", lastRelease))
+	must(t, exec.Command("git", "-C", released, "checkout", "--quiet", cluster.LastRelease))
 	const thisPlatform = "export PLATFORMS=linux/" + runtime.GOARCH
 	f.released = makePackages(t, released, thisPlatform, "make package")
 	current := clone(t, filepath.Join(work, "current"))

@@ -29,7 +29,7 @@ type Build struct {
 const kafkaRelease = "4.4.0"
 
 // Number is kvorum's version. Packages take their version from here, and CHANGELOG.md must have a section for it.
-const Number = "0.10.0"
+const Number = "0.11.0"
 
 // Current describes the running binary. The commit is missing if the go command did not record it, as with `go run` or outside a clone.
 func Current() Build {
