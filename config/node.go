@@ -35,6 +35,9 @@ type Node struct {
 	// LogDirs lists the log directories. MetadataLogDir is the directory that holds __cluster_metadata-0.
 	LogDirs        []string
 	MetadataLogDir string
+	// DefaultLogDir is true if no config sets LogDirs, which then holds the default of log.dir. That directory is in /tmp, so only a node that already has
+	// data there may use it.
+	DefaultLogDir bool
 
 	Metadata    Metadata
 	Cluster     ClusterRules

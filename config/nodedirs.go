@@ -12,6 +12,11 @@ func (p *nodeParser) directories(n *Node) {
 		key = "log.dirs"
 	}
 	n.LogDirs = p.value(key).List
+	n.DefaultLogDir = !p.set(key)
+	if dir := p.value("metadata.log.dir").Text; dir != "" && n.DefaultLogDir && n.Broker == nil { // A controller stores nothing else.
+		n.LogDirs = []string{dir}
+		n.DefaultLogDir = false
+	}
 	for i, dir := range n.LogDirs {
 		if j := indexOfDir(n.LogDirs[:i], dir); j >= 0 && n.Broker != nil { // a controller-only node uses only one directory
 			p.fail(key, "%s: %s and %s are the same directory; list it only once", key, n.LogDirs[j], dir)

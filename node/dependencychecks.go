@@ -19,6 +19,7 @@ func (n *running) monitorDependencies(ctx context.Context, https *secure.Server)
 	d, id := &n.dependencies, n.cfg.ID
 	d.add("audit log", func() []problem.Problem { return n.trails.Problems(id) })
 	d.add("log output", n.logOutputProblems)
+	d.add("log directories", n.logDirProblems)
 	d.add("DNS and KDC", n.dialer.Problems)
 	d.poll("peer credentials", func() []problem.Problem { return n.dialer.CheckCredentials(id) })
 	d.poll("static configs", func() []problem.Problem { return n.providerProblems(n.cfg.Resolver.Unavailable()) })
@@ -96,6 +97,17 @@ func (n *running) providerProblems(configs []config.Unresolved) (all []problem.P
 		})
 	}
 	return all
+}
+
+func (n *running) logDirProblems() []problem.Problem {
+	if !n.cfg.DefaultLogDir {
+		return nil
+	}
+	return []problem.Problem{{
+		Kind: problem.DefaultLogDir, Summary: fmt.Sprintf("node %d stores its data in %s, because log.dirs is not set", n.cfg.ID, n.cfg.LogDirs[0]),
+		Impact: "the operating system can delete the data at a reboot or when it cleans up temporary files",
+		Remedy: "stop the node, move the directory to a persistent disk, set log.dirs to the new path, and start the node",
+	}}
 }
 
 func (n *running) logOutputProblems() []problem.Problem {

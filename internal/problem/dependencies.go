@@ -20,6 +20,8 @@ const (
 	AuditLogUnavailable Kind = "audit-log-unavailable"
 	// LogOutputUnavailable is a node whose standard error rejects or blocks writes.
 	LogOutputUnavailable Kind = "log-output-unavailable"
+	// DefaultLogDir is a node that stores its data in /tmp, because it has no log.dirs.
+	DefaultLogDir Kind = "default-log-dir"
 	// ClockSkew is a node whose wall clock differs from the clocks of other nodes.
 	ClockSkew Kind = "clock-skew"
 )

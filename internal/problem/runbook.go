@@ -76,6 +76,7 @@ var runbooks = map[Kind]string{
 	LogOutputUnavailable:      "docs/operate/runbooks.md#unavailable-dependency",
 	TelemetryForwardingFailed: "docs/operate/runbooks.md#unavailable-dependency",
 	SubscriptionUnsupported:   "docs/operate/runbooks.md#unsupported-subscription",
+	DefaultLogDir:             "docs/operate/runbooks.md#default-log-directory",
 	ClockSkew:                 "docs/operate/dependencies.md#clock-skew",
 
 	// Tiered storage

@@ -22,6 +22,7 @@ type container struct {
 	args        []string // arguments of kvorum
 	environment map[string]string
 	claims      map[string]string // names of persistent volumes, which containers can share, by mount path
+	tmp         string            // if set, the directory that replaces /tmp
 }
 
 // machine runs containers, each in a network namespace with its own address.
@@ -76,7 +77,11 @@ func (m *machine) command(c container, args []string) []string {
 		}
 		mounted = append(mounted, name+"="+value)
 	}
-	return slices.Concat(m.network.Wrap(m.at[c.name]), mounted, []string{cluster.Binary(m.T)}, args)
+	binary := []string{cluster.Binary(m.T)}
+	if c.tmp != "" { // The binary is opened first, because the mount can hide it.
+		binary = []string{"/bin/sh", "-c", `exec 3<"$0" && mount --bind "$1" /tmp && shift && exec /proc/self/fd/3 "$@"`, binary[0], c.tmp}
+	}
+	return slices.Concat(m.network.Wrap(m.at[c.name]), mounted, binary, args)
 }
 
 // start starts a container at its current address.

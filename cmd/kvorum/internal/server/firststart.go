@@ -25,6 +25,9 @@ const imageClusterID = "5L6g3nShT-eMCtK--X86sw"
 // formatOnFirstStart formats the directories of a new node for the cluster in CLUSTER_ID. It also completes the formatting if the first start was
 // interrupted.
 func formatOnFirstStart(s *configfile.Settings, logger *slog.Logger) error {
+	if err := s.CheckLogDirs(); err != nil {
+		return err
+	}
 	fresh, err := unformattedDirs(s, logger)
 	if err != nil || len(fresh) == 0 {
 		return err

@@ -134,7 +134,7 @@ func (f *restoreFlags) run(cmd *cobra.Command) error {
 
 // configure reads the node's configuration into n. It returns the new cluster's location, which has the credentials for the bucket.
 func (f *restoreFlags) configure(cmd *cobra.Command, n *restore.Node, from config.RemoteStore) (to config.RemoteStore, err error) {
-	if n.Config, err = configfile.ReadNode(env.Of(cmd), f.configFile); err != nil {
+	if n.Config, err = configfile.ReadNodeToFormat(env.Of(cmd), f.configFile); err != nil {
 		return to, err
 	}
 	switch broker := n.Config.Broker; {

@@ -16,7 +16,7 @@ import (
 
 // runImport implements `kvorum storage format --import`.
 func (f *formatFlags) runImport(cmd *cobra.Command, out *output.Printer) error {
-	node, err := configfile.ReadNode(env.Of(cmd), f.configFile)
+	node, err := configfile.ReadNodeToFormat(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}

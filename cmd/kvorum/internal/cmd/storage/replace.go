@@ -68,7 +68,7 @@ func replaceCommand() *cobra.Command {
 }
 
 func (f *replaceFlags) run(cmd *cobra.Command, out *output.Printer) error {
-	cfg, err := configfile.ReadNode(env.Of(cmd), f.configFile)
+	cfg, err := configfile.ReadNodeToFormat(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}

@@ -143,7 +143,7 @@ func (f *formatFlags) run(cmd *cobra.Command, out *output.Printer) error {
 	if len(f.secure) > 0 {
 		return f.runSecure(cmd, out)
 	}
-	cfg, err := configfile.ReadNode(env.Of(cmd), f.configFile)
+	cfg, err := configfile.ReadNodeToFormat(env.Of(cmd), f.configFile)
 	if err != nil {
 		return err
 	}
