@@ -4,8 +4,8 @@ import "kvorum/internal/vfs"
 
 const (
 	// openFilesFloor lets a broker work, although slowly, under a very low file descriptor limit. openFilesCeiling covers one segment and two indexes
-	// for each of 10,000 busy partitions. Beyond that, an open file costs memory and rarely saves a system call.
-	openFilesFloor, openFilesCeiling = 128, 32_768
+	// with unsynced writes for each of 32,768 busy partitions. It limits the memory of open files, but a written file needs an fsync before it is closed.
+	openFilesFloor, openFilesCeiling = 128, 131_072
 	// unknownLimit is assumed if the system does not report its file descriptor limit. It is the most common default.
 	unknownLimit = 1024
 )

@@ -291,6 +291,13 @@ func TestFetchOfManyFiles(t *testing.T) {
 		if r := w.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: time.Now().UnixMilli()}, in, nil)[0]; r.Err != nil {
 			t.Fatal(r.Err)
 		}
+		written, err := w.ps.find(tp("orders", p), kafka.TopicID{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := written.Log().Flush(); err != nil { // A file with unsynced writes would stay open, and count toward the limit.
+			t.Fatal(err)
+		}
 		left[kafka.PartitionID(p)] = true
 	}
 	for fetches := 0; len(left) > 0; fetches++ {

@@ -128,7 +128,7 @@ func (s *segment) append(records []byte, interval int64) error {
 	defer s.log.Release()
 	position := s.size.Load()
 	s.reserve(f, position, len(records))
-	if n, err := f.WriteAt(records, position); err != nil {
+	if n, err := s.log.WriteAt(records, position); err != nil {
 		return fmt.Errorf("write %d bytes at position %d of %s (%d written): %w", len(records), position, s.log.Name(), n, err)
 	}
 	s.log.Appended(position, len(records))

@@ -285,6 +285,9 @@ func TestNoDescriptor(t *testing.T) {
 		l, other := mustCreate(t, d, part("t", 0)), mustCreate(t, d, part("t", 1))
 		want := appendN(t, l, 3, 2, 100, 1)
 		l.SetHighWatermark(6)
+		if err := l.Flush(); err != nil { // The file cache does not close a file with unsynced writes.
+			t.Fatal(err)
+		}
 		appendN(t, other, 1, 1, 10, 1) // This takes the only slot in the file cache.
 
 		disk.on.Store(true)

@@ -38,6 +38,7 @@ func TestFirstAppendsShareTheirFsyncs(t *testing.T) {
 		}
 		return nil
 	})), "/a")
+	o.OpenFiles = 2 * partitions // A smaller file cache would fsync the segments in order to close them.
 	d := mustOpenDirs(t, o)
 	for i := range 2 * partitions {
 		mustCreate(t, d, part("t", i))

@@ -74,13 +74,8 @@ func (s *replayedSegment) restore(e *Entry, dryRun bool) (missing bool, err erro
 	if missing, err = s.lacks(e); !missing || dryRun || err != nil {
 		return missing, err
 	}
-	f, err := s.Acquire()
-	if err != nil {
-		return false, err
-	}
-	defer s.Release()
 	s.written = true
-	_, err = f.WriteAt(e.Data, e.Position)
+	_, err = s.WriteAt(e.Data, e.Position)
 	return true, err
 }
 

@@ -20,7 +20,7 @@ var ErrGone = errors.New("file was removed from the log")
 // files are closed, as approximated by the clock algorithm. A file in use is never closed, so the limit can be exceeded by the number of concurrent
 // reads and appends. The excess files are closed when they are released.
 //
-// A file may be closed with unsynced writes. They remain in the page cache, and a later Sync reopens the file and fsyncs it.
+// A file with unsynced writes is not closed either, and the number of such files has its own limit (see unsynced.go).
 type Cache struct {
 	fs    vfs.FS
 	limit int
@@ -30,6 +30,8 @@ type Cache struct {
 	ring []*File // open files, in clock order
 	hand int
 	open atomic.Int64 // len(ring), read without mu
+
+	unsynced unsyncedFiles
 }
 
 // New returns a cache of at most limit open files. limit must be at least 1.
@@ -37,7 +39,7 @@ func New(fs vfs.FS, limit int) *Cache {
 	if limit < 1 {
 		panic(fmt.Sprintf("storage: invalid open file limit %d", limit))
 	}
-	return &Cache{fs: fs, limit: limit, dirty: make(chan chunk, maxQueuedChunks)}
+	return &Cache{fs: fs, limit: limit, dirty: make(chan chunk, maxQueuedChunks), unsynced: unsyncedFiles{limit: maxUnsynced(limit)}}
 }
 
 // Open returns the number of open files.
@@ -61,6 +63,13 @@ type File struct {
 	used  bool       // used since the clock hand last passed
 	stale []vfs.File // replaced by a truncation; closed once users reaches 0
 
+	// unsynced is the file's entry in cache.unsynced, or nil if an fsync has started since the last write. mu guards it. If it is not nil, f is open.
+	unsynced *unsyncedEntry
+
+	// syncing serializes the fsyncs, because Linux reports an error to only one of the concurrent fsyncs of a file descriptor. It guards syncErr.
+	syncing sync.Mutex
+	syncErr error
+
 	slot int // index in cache.ring; guarded by cache.mu
 }
 
@@ -83,7 +92,8 @@ func (h *File) FS() vfs.FS { return h.fs }
 // Name returns the current path of the file.
 func (h *File) Name() string { return *h.path.Load() }
 
-// Acquire opens the file if necessary and keeps it open until Release. It creates the file if it does not exist.
+// Acquire opens the file if necessary and keeps it open until Release. It creates the file if it does not exist. A caller that writes to the result
+// instead of using WriteAt must call Sync before Release, or a write error can be lost.
 func (h *File) Acquire() (vfs.File, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -122,8 +132,8 @@ func (h *File) Release() {
 	switch {
 	case h.gone:
 		_ = h.closeFD() // The file was removed, so its content no longer matters.
-	case h.cache.OverLimit():
-		_ = h.closeFD() // The kernel reports a write error on the next fsync of the file.
+	case h.unsynced == nil && h.cache.OverLimit():
+		_ = h.closeFD() // Every write has been fsynced.
 	}
 }
 
@@ -138,32 +148,34 @@ func (h *File) closeFD() error {
 	return err
 }
 
-// Invalidate closes the file permanently. Current users can continue until they release it.
+// Invalidate closes the file permanently, without an fsync. Current users can continue until they release it.
 func (h *File) Invalidate() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gone = true
+	h.clearUnsynced()
 	if h.users > 0 {
 		return nil
 	}
 	return h.closeFD()
 }
 
-// CloseIfIdle closes the file if it has no users. The next Acquire reopens it.
+// CloseIfIdle closes the file if it has no users and no unsynced writes. The next Acquire reopens it.
 func (h *File) CloseIfIdle() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.users > 0 {
+	if h.users > 0 || h.unsynced != nil {
 		return nil
 	}
 	return h.closeFD()
 }
 
 // Reopen makes the next Acquire open the path again, because the open file may have been deleted or replaced. Current users are not affected. It must
-// not run concurrently with Truncate.
+// not run concurrently with Truncate or WriteAt, and the caller must not rely on the file's unsynced writes.
 func (h *File) Reopen() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.clearUnsynced()
 	if h.users == 0 {
 		_ = h.closeFD() // The caller replaces the content.
 	} else if h.f != nil {
@@ -201,12 +213,31 @@ func (h *File) Contents() ([]byte, error) {
 	return logfile.ReadChecked(h.fs, h.Name(), math.MaxInt64)
 }
 
-// Truncate truncates the file to size bytes.
+// WriteAt writes data at a position, without making it durable. It may fsync another file of the same log directory, and then returns that error too.
+func (h *File) WriteAt(data []byte, position int64) (int, error) {
+	f, err := h.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	defer h.Release()
+	if len(data) == 0 {
+		return 0, nil // The caller only creates the file, which has no data to lose.
+	}
+	n, err := f.WriteAt(data, position)
+	return n, h.modified(err)
+}
+
+// Truncate truncates the file to size bytes. It may fsync another file, as WriteAt does.
 func (h *File) Truncate(size int64) error {
 	if _, err := h.Acquire(); err != nil {
 		return err
 	}
 	defer h.Release()
+	return h.modified(h.truncate(size))
+}
+
+// truncate implements Truncate. The caller must have acquired the file.
+func (h *File) truncate(size int64) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f, err := vfs.Truncate(h.fs, h.f, h.Name(), size)
@@ -220,14 +251,14 @@ func (h *File) Truncate(size int64) error {
 	return nil
 }
 
-// Sync makes the content of the file durable.
+// Sync makes the content of the file durable. After a failed fsync, it always fails.
 func (h *File) Sync() error {
 	f, err := h.Acquire()
 	if err != nil {
 		return err
 	}
 	defer h.Release()
-	return vfs.SyncError(h.Name(), f.SyncData())
+	return h.fsync(f)
 }
 
 // add inserts an opened file into the ring and evicts files above the limit. h.mu must be held.
@@ -247,19 +278,19 @@ func (c *Cache) add(h *File) {
 	}
 }
 
-// evict closes a file if it has no users and was not used since the last pass. It never blocks on the file's lock, because the holder may be waiting
-// for the cache's lock.
+// evict closes a file if it has no users and no unsynced writes, and was not used since the last pass. It never blocks on the file's lock, because the
+// holder may be waiting for the cache's lock.
 func (c *Cache) evict(h *File) bool {
 	if !h.mu.TryLock() {
 		return false
 	}
 	defer h.mu.Unlock()
-	if h.users > 0 || h.used {
+	if h.users > 0 || h.used || h.unsynced != nil {
 		h.used = h.users > 0
 		return false
 	}
 	c.drop(h)
-	_ = h.f.Close() // The kernel reports a write error on the next fsync of the file.
+	_ = h.f.Close() // Every write has been fsynced.
 	h.f = nil
 	return true
 }

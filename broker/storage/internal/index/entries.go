@@ -254,7 +254,7 @@ func (x *entries) Flush() error {
 
 // unlessDeferred returns the error of a write, or nil if the write can wait for disk space.
 func (x *entries) unlessDeferred(err error) error {
-	if x.rebuilding && vfs.NoSpace(err) {
+	if x.rebuilding && vfs.NoSpace(err) && !vfs.SyncFailed(err) {
 		return nil
 	}
 	return err
@@ -262,14 +262,9 @@ func (x *entries) unlessDeferred(err error) error {
 
 // write moves the first n entries of the tail to the file. Only one goroutine at a time may append, flush or truncate.
 func (x *entries) write(n int) error {
-	f, err := x.file.Acquire()
-	if err != nil {
-		return err
-	}
-	defer x.file.Release()
 	data := x.tail[:n*x.width]
 	sum := x.sum.extend(data)
-	if _, err := f.WriteAt(data, int64(x.stored)*int64(x.width)); err != nil {
+	if _, err := x.file.WriteAt(data, int64(x.stored)*int64(x.width)); err != nil {
 		return fmt.Errorf("write %d entries to %s: %w", n, x.file.Name(), err)
 	}
 	x.mu.Lock()

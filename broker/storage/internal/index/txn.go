@@ -143,12 +143,7 @@ func (x *Txn) Add(a AbortedTransaction) error {
 	if n := len(x.list); n > 0 && x.list[n-1].Last >= a.Last {
 		return nil
 	}
-	f, err := x.file.Acquire()
-	if err != nil {
-		return err
-	}
-	defer x.file.Release()
-	if _, err := f.WriteAt(appendAborted(nil, a), int64(len(x.list))*txnEntrySize); err != nil {
+	if _, err := x.file.WriteAt(appendAborted(nil, a), int64(len(x.list))*txnEntrySize); err != nil {
 		return fmt.Errorf("write an aborted transaction to %s: %w", x.file.Name(), err)
 	}
 	x.list, x.sum = append(x.list, a), x.sum.extend(appendAborted(nil, a))
@@ -211,7 +206,7 @@ func (x *Txn) Replace(list []AbortedTransaction) error {
 	defer x.mu.Unlock()
 	data := EncodeAborted(list)
 	sum := SumOf(data)
-	if sum.checkFile(x.file, true) != nil {
+	if x.dirty || sum.checkFile(x.file, true) != nil { // Unsynced entries may be only in the page cache.
 		if err := vfs.Replace(x.file.FS(), x.file.Name(), data); err != nil && !vfs.Exhausted(err) {
 			return fmt.Errorf("rebuild %s: %w", x.file.Name(), err)
 		}
