@@ -24,7 +24,7 @@ lint:
 	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; golangci; go test ./internal/lint'
 
 # Measures every figure of docs/reference/benchmarks.md and of the README, and rewrites their tables. Needs root, an otherwise idle machine and over an hour.
-# An interrupted run continues where it stopped. PARTS="NAME..." measures only those parts.
+# An interrupted run continues where it stopped. PARTS="NAME..." measures only those parts, and rewrites only their tables.
 bench:
 	go run ./integration/bench/publish $(PARTS)
 

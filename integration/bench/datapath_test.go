@@ -19,11 +19,21 @@ const dataRecordSize = 1024
 // roundRobin spreads consecutive records over all partitions, as keys do. A sticky partitioner would keep only one partition active at a time.
 var roundRobin = kgo.RecordPartitioner(kgo.RoundRobinPartitioner())
 
+// flushConfig is the flush.messages config of a topic.
+type flushConfig string
+
+const (
+	// flushDefault sets no config, so kvorum flushes and Apache Kafka does not.
+	flushDefault flushConfig = ""
+	flushAlways  flushConfig = "1"
+	flushNever   flushConfig = "9223372036854775807"
+)
+
 // dataWorkload is a produce workload with replication factor 3. It measures latency if rate is set, and throughput otherwise.
 type dataWorkload struct {
 	test, row  string
 	partitions int32
-	flush      bool  // flush.messages=1
+	flush      flushConfig
 	rate       int   // records per second
 	batchBytes int32 // the producer's maximum batch size in a throughput round
 	divisor    int   // a throughput round writes sizes.dataBytes divided by this
@@ -31,18 +41,18 @@ type dataWorkload struct {
 
 // dataWorkloads starts with small requests, because the few large requests of a throughput round would take very long to warm up the JVMs.
 var dataWorkloads = []dataWorkload{
-	{test: "flush-latency-100", row: "`flush.messages=1`, 100 partitions, 5,000 records/s", partitions: 100, flush: true, rate: 5000},
-	{test: "flush-latency-6", row: "`flush.messages=1`, 6 partitions, 1,000 records/s", partitions: 6, flush: true, rate: 1000},
-	{test: "throughput-6", row: "6 partitions", partitions: 6, batchBytes: 1_000_000, divisor: 1},
-	{test: "throughput-100", row: "100 partitions", partitions: 100, batchBytes: 1_000_000, divisor: 1},
-	{test: "flush-throughput-6", row: "`flush.messages=1`, 6 partitions", partitions: 6, flush: true, batchBytes: 1_000_000, divisor: 2},
+	{test: "flush-latency-100", row: "`flush.messages=1`, 100 partitions, 5,000 records/s", partitions: 100, flush: flushAlways, rate: 5000},
+	{test: "flush-latency-6", row: "`flush.messages=1`, 6 partitions, 1,000 records/s", partitions: 6, flush: flushAlways, rate: 1000},
+	{test: "throughput-6", row: "no flush, 6 partitions", partitions: 6, flush: flushNever, batchBytes: 1_000_000, divisor: 1},
+	{test: "throughput-100", row: "no flush, 100 partitions", partitions: 100, flush: flushNever, batchBytes: 1_000_000, divisor: 1},
+	{test: "flush-throughput-6", row: "`flush.messages=1`, 6 partitions", partitions: 6, flush: flushAlways, batchBytes: 1_000_000, divisor: 2},
 }
 
 // smallBatchWorkloads have the costs per partition that large batches hide.
 var smallBatchWorkloads = []dataWorkload{
-	{test: "latency-100", row: "100 partitions, 5,000 records/s", partitions: 100, rate: 5000},
-	{test: "small-100", row: "100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 2},
-	{test: "small-1000", row: "1,000 partitions, 2 KiB batches", partitions: 1000, batchBytes: 2 << 10, divisor: 4},
+	{test: "latency-100", row: "no flush, 100 partitions, 5,000 records/s", partitions: 100, flush: flushNever, rate: 5000},
+	{test: "small-100", row: "no flush, 100 partitions, 16 KiB batches", partitions: 100, flush: flushNever, batchBytes: 16 << 10, divisor: 2},
+	{test: "small-1000", row: "no flush, 1,000 partitions, 2 KiB batches", partitions: 1000, flush: flushNever, batchBytes: 2 << 10, divisor: 4},
 }
 
 // dataSide is a subject that can host the topic of a workload.
@@ -72,8 +82,8 @@ func (c *testCluster) openTopic(t *testing.T, w dataWorkload) dataTopic {
 }
 
 func (w dataWorkload) configs() map[string]*string {
-	if w.flush {
-		return map[string]*string{"flush.messages": new("1")}
+	if w.flush != flushDefault {
+		return map[string]*string{"flush.messages": new(string(w.flush))}
 	}
 	return nil
 }

@@ -10,12 +10,12 @@ import (
 )
 
 // noteCompiler records how busy Apache Kafka's JIT compilers were during the measured rounds of a workload, which shows whether the warm-up was enough.
-func noteCompiler(t testing.TB, workload string, cores float64) {
+func noteCompiler(t testing.TB, s side, workload string, cores float64) {
 	t.Helper()
-	t.Logf("%s: %s: the JIT compilers used %.2f cores during the measured rounds", apache, workload, cores)
+	t.Logf("%s: %s: the JIT compilers used %.2f cores during the measured rounds", s, workload, cores)
 	if cores > 2*busyCompiler {
 		text := fmt.Sprintf("its JIT compilers still used %.2f cores, so it may do better after a longer warm-up", cores)
-		figures.Record(t, figures.Figure{Row: workload, Column: figures.Apache, Text: text, Remark: true})
+		figures.Record(t, figures.Figure{Row: workload, Column: figures.Column(s), Text: text, Remark: true})
 	}
 }
 

@@ -90,8 +90,8 @@ func (floorSide) processes() []running { return nil }
 
 func (s floorSide) openTopic(t *testing.T, w dataWorkload) dataTopic {
 	t.Helper()
-	c := floor.Config{Partitions: w.partitions, Flush: w.flush}
-	if w.flush && w.rate > 0 {
+	c := floor.Config{Partitions: w.partitions, Flush: w.flush != flushNever} // The floor's default is kvorum's.
+	if c.Flush && w.rate > 0 {
 		c.Zeroed = 2 * int64(sizes.dataRound.Seconds()*float64(sizes.measuredRounds*w.rate*dataRecordSize)) // twice the values, to allow for headers
 	}
 	security := s.keys.secureFloor(&c)

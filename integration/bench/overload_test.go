@@ -36,8 +36,8 @@ func TestOverload(t *testing.T) {
 		t.Run(fmt.Sprint("flush=", flush), func(t *testing.T) {
 			// Without retention, the load would fill the disk.
 			topic, configs := name(), map[string]*string{"retention.bytes": new("4194304"), "segment.bytes": new("4194304")}
-			if flush {
-				configs["flush.messages"] = new("1")
+			if !flush {
+				configs["flush.messages"] = new(string(flushNever))
 			}
 			createWith(t, brokers[0].Client, topic, overloadPartitions, 3, configs)
 			defer removeOn(t, brokers[0].Client, topic)

@@ -24,6 +24,8 @@ type side string
 const (
 	kvorum = side(figures.Kvorum)
 	apache = side(figures.Apache)
+	// apacheFlushed is Apache Kafka with topics that are as durable as kvorum's default. See flushedApache.
+	apacheFlushed = side(figures.ApacheFlushed)
 	// floorProgram does only the unavoidable work for three replicas. See package floor.
 	floorProgram side = "Floor"
 )

@@ -11,7 +11,6 @@ var (
 	latencyWorkloads = []dataWorkload{
 		{test: "1000", row: "1,000 records/s", partitions: 6, rate: 1000},
 		{test: "200", row: "200 records/s", partitions: 6, rate: 200},
-		{test: "flush", row: "200 records/s with `flush.messages=1`", partitions: 6, rate: 200, flush: true},
 	}
 	throughputWorkloads = []dataWorkload{
 		{test: "small-100", row: "100 partitions, 16 KiB batches", partitions: 100, batchBytes: 16 << 10, divisor: 1},
@@ -19,8 +18,9 @@ var (
 	}
 )
 
-// TestTraffic compares the startup, latency, throughput and memory usage of the README's cluster with Apache Kafka. Latency comes first, because the few
-// large requests of a throughput round would take very long to warm up the JVMs.
+// TestTraffic compares the startup, latency, throughput and memory usage of the README's cluster with Apache Kafka. kvorum has its defaults, and
+// Apache Kafka's latency and throughput are measured both with its defaults and with flushing. Latency comes first, because the few large requests of a
+// throughput round would take very long to warm up the JVMs.
 func TestTraffic(t *testing.T) {
 	var clusters []securedCluster
 	for _, s := range comparedSides() {
@@ -34,7 +34,13 @@ func TestTraffic(t *testing.T) {
 			noteMeanRSS(t, c, "RSS per node after startup")
 		})
 	}
-	sides := column(clusters, func(c securedCluster) dataSide { return c })
+	var sides []dataSide
+	for _, c := range clusters {
+		sides = append(sides, c)
+		if c.side == apache {
+			sides = append(sides, flushedApache{c})
+		}
+	}
 	t.Run("latency", func(t *testing.T) { measureDataPath(t, latencyWorkloads, sides...) })
 	t.Run("throughput", func(t *testing.T) { measureDataPath(t, throughputWorkloads, sides...) })
 	t.Run("memory", func(t *testing.T) {
@@ -45,6 +51,17 @@ func TestTraffic(t *testing.T) {
 			noteIdle(t, c.side, "Idle CPU usage of the busiest node", idleCores(t, c.processes()...)...)
 		}
 	})
+}
+
+// flushedApache is a view of an Apache Kafka cluster in which new topics have flush.messages=1. It shares the JVMs, and thus their warm-up.
+type flushedApache struct{ securedCluster }
+
+func (flushedApache) implementation() side { return apacheFlushed }
+
+func (c flushedApache) openTopic(t *testing.T, w dataWorkload) dataTopic {
+	t.Helper()
+	w.flush = flushAlways
+	return c.securedCluster.openTopic(t, w)
 }
 
 // startToFirst starts the nodes concurrently, and returns the time until the first record is acknowledged with replication factor 3.

@@ -80,7 +80,7 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 	}
 	results, costs := map[side][]R{}, map[side][]float64{}
 	idleCPU, idleTime := map[side]float64{}, map[side]float64{}
-	var compilerCores []float64
+	compilerCores := map[side][]float64{}
 	order := slices.Clone(subjects)
 	for range sizes.measuredRounds {
 		for _, s := range order {
@@ -95,8 +95,8 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 					idleTime[of] += time.Since(start).Seconds()
 				}
 			}
-			if s.implementation() == apache {
-				compilerCores = append(compilerCores, (compilerSeconds(s.processes())-compiled)/time.Since(start).Seconds())
+			if of := s.implementation(); of == apache || of == apacheFlushed {
+				compilerCores[of] = append(compilerCores[of], (compilerSeconds(s.processes())-compiled)/time.Since(start).Seconds())
 			}
 			results[s.implementation()] = append(results[s.implementation()], result)
 			costs[s.implementation()] = append(costs[s.implementation()], cost)
@@ -104,9 +104,11 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 		slices.Reverse(order)
 	}
 	if full && len(compilerCores) > 0 {
-		noteCompiler(t, name, medianOf(compilerCores))
 		for _, s := range subjects {
 			of := s.implementation()
+			if cores := compilerCores[of]; cores != nil {
+				noteCompiler(t, of, name, medianOf(cores))
+			}
 			t.Logf("%s: %s: measured costs %.3g; %.2f cores used during the other sides' rounds", of, name, costs[of], idleCPU[of]/idleTime[of])
 		}
 	}
@@ -116,8 +118,11 @@ func compare[S subject, R any](t *testing.T, name string, subjects []S, w warmup
 // warmUp repeats a round until its cost stops falling and the JIT compilers are idle. The minimum duration does not apply to kvorum.
 func warmUp(t *testing.T, name string, s subject, w warmup, round func() (cost float64)) {
 	t.Helper()
-	if s.implementation() == kvorum {
+	switch s.implementation() {
+	case kvorum:
 		w.min = 0
+	case apacheFlushed: // The same JVMs have just run the workload without flushing.
+		w = nextWarmup
 	}
 	var costs, compilerCores []float64
 	var elapsed time.Duration

@@ -1,7 +1,8 @@
 // Publish is `make bench`. It runs the benchmarks of docs/reference/benchmarks.md at one commit, and then rewrites the tables of that page and of the README.
 //
 // It keeps the figures and the log of each part in .cache/bench/COMMIT, and skips the parts that have finished, so an interrupted run continues where it
-// stopped. With the names of parts as arguments, it measures only those, and publishes nothing until all parts have finished.
+// stopped. With the names of parts as arguments, it measures only those. It rewrites each table whose parts have finished, and states the
+// commit below the table.
 package main
 
 import (
@@ -51,10 +52,9 @@ func run(ctx context.Context, selected []string) error {
 		}
 	}
 	if missing := r.missing(); len(missing) > 0 {
-		fmt.Printf("%d of %d parts remain, so nothing was published; run `make bench` to continue\n", len(missing), len(parts))
-		return errors.Join(append(failures, ctx.Err())...)
+		fmt.Printf("%d of %d parts remain, and their tables keep their earlier figures; run `make bench` to continue\n", len(missing), len(parts))
 	}
-	return r.publish()
+	return errors.Join(append(failures, ctx.Err(), r.publish())...)
 }
 
 // measuredCommit returns the last commit that changed anything but a page, so that a run survives the editing of the manual. It fails if the code has

@@ -2,7 +2,9 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"regexp"
 	"runtime"
@@ -16,31 +18,21 @@ import (
 
 const benchmarksPage, readmePage = "docs/reference/benchmarks.md", "README.md"
 
-// The generated sections that are not in tables.
-const runSection, headlinesSection = "run", "headlines"
+// headlinesSection is the generated section of the README.
+const headlinesSection = "headlines"
 
-// publish rewrites the generated sections of both pages.
+// publish rewrites the tables whose parts have finished, and the README's summary of all tables.
 func (r results) publish() error {
-	var all []figures.Figure
-	var finished time.Time
-	for _, p := range parts {
-		read, err := figures.Read(r.file(p))
+	sections := map[string]string{}
+	for _, t := range tables {
+		section, err := r.section(t)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
-		all = append(all, read...)
-		if info, err := os.Stat(r.file(p)); err == nil && info.ModTime().After(finished) {
-			finished = info.ModTime()
-		}
-	}
-	sections := map[string]string{runSection: fmt.Sprintf("All figures are from one run of `make bench` on %s, at commit %s, built with %s.\nThe machine: %s.\n",
-		finished.UTC().Format(time.DateOnly), r.commit, runtime.Version(), describeMachine())}
-	for _, t := range tables {
-		cells := slices.DeleteFunc(slices.Clone(all), func(f figures.Figure) bool { return !strings.HasPrefix(f.Test, t.test) })
-		if len(cells) == 0 {
-			return fmt.Errorf("%s has no figures of %s; remove the file of its part and run again", r.dir, t.test)
-		}
-		sections[t.name] = markdown(cells)
+		sections[t.name] = section
 	}
 	if err := rewrite(benchmarksPage, sections); err != nil {
 		return err
@@ -49,12 +41,45 @@ func (r results) publish() error {
 	if err != nil {
 		return err
 	}
-	summary, err := headlineTable(string(page))
+	summary, err := headlineTables(string(page))
 	if err != nil {
 		return err
 	}
 	return rewrite(readmePage, map[string]string{headlinesSection: summary})
 }
+
+// section returns a table and the origin of its figures. The error wraps fs.ErrNotExist if one of its parts has not finished.
+func (r results) section(t table) (string, error) {
+	var cells []figures.Figure
+	var finished time.Time
+	for _, p := range t.parts() {
+		read, err := figures.Read(r.file(p))
+		if err != nil {
+			return "", err
+		}
+		cells = append(cells, slices.DeleteFunc(read, func(f figures.Figure) bool { return !strings.HasPrefix(f.Test, t.test) })...)
+		if info, err := os.Stat(r.file(p)); err == nil && info.ModTime().After(finished) {
+			finished = info.ModTime()
+		}
+	}
+	if len(cells) == 0 {
+		return "", fmt.Errorf("%s has no figures of %s; remove the file of its part and run again", r.dir, t.test)
+	}
+	return fmt.Sprintf("%s\nMeasured on %s at commit %s, built with %s, on %s.\n",
+		markdown(cells), finished.UTC().Format(time.DateOnly), r.commit, runtime.Version(), describeMachine()), nil
+}
+
+// heading says whether the implementation of a column flushes a record before it acknowledges the record.
+func heading(c figures.Column) string {
+	notes := map[figures.Column]string{figures.Kvorum: ", default (fsync)", figures.Apache: ", default (no fsync)", figures.ApacheFlushed: " (fsync)"}
+	return string(c) + notes[c]
+}
+
+// ratioHeading starts the heading of each column of ratios.
+const ratioHeading = "Ratio"
+
+// ratioHeadings has the columns with which kvorum is compared.
+var ratioHeadings = map[figures.Column]string{figures.Apache: ratioHeading + " to default", figures.ApacheFlushed: ratioHeading + " to `flush.messages=1`"}
 
 func describeMachine() string {
 	cpus, _ := os.ReadFile("/proc/cpuinfo")
@@ -65,12 +90,12 @@ func describeMachine() string {
 	return fmt.Sprintf("%s/%s with %d cores (%s)", runtime.GOOS, runtime.GOARCH, runtime.NumCPU(), model)
 }
 
-// markdown formats figures as a table, with rows and columns in the order of their first figure. A comparison also has a column of ratios.
+// markdown formats figures as a table, with rows and columns in the order of their first figure. A comparison also has columns of ratios.
 func markdown(all []figures.Figure) string {
 	var rows, remarks []string
 	var columns []figures.Column
 	cells := map[string]map[figures.Column]figures.Figure{}
-	withRatio := false
+	var compared []figures.Column
 	for _, f := range all {
 		if f.Remark {
 			remarks = append(remarks, fmt.Sprintf("\n%s, %s: %s.\n", f.Column, f.Row, f.Text))
@@ -83,22 +108,24 @@ func markdown(all []figures.Figure) string {
 			columns = append(columns, f.Column)
 		}
 		cells[f.Row][f.Column] = f
-		withRatio = withRatio || f.Column == figures.Apache && f.Number > 0
+		if ratioHeadings[f.Column] != "" && f.Number > 0 && !slices.Contains(compared, f.Column) {
+			compared = append(compared, f.Column)
+		}
 	}
 	lines := [][]string{{""}}
 	for _, c := range columns {
-		lines[0] = append(lines[0], string(c))
+		lines[0] = append(lines[0], heading(c))
 	}
-	if withRatio {
-		lines[0] = append(lines[0], "Ratio")
+	for _, c := range compared {
+		lines[0] = append(lines[0], ratioHeadings[c])
 	}
 	for _, row := range rows {
 		line := []string{row}
 		for _, c := range columns {
 			line = append(line, cmp.Or(cells[row][c].Text, "-"))
 		}
-		if withRatio {
-			line = append(line, ratio(cells[row][figures.Kvorum].Number, cells[row][figures.Apache].Number))
+		for _, c := range compared {
+			line = append(line, ratio(cells[row][figures.Kvorum].Number, cells[row][c].Number))
 		}
 		lines = append(lines, line)
 	}
@@ -133,18 +160,46 @@ func ratio(a, b float64) string {
 	return "1 : " + text
 }
 
-// headlineTable returns the README's table. It takes the medians from the benchmarks page, so that a test can compare the two pages.
-func headlineTable(page string) (string, error) {
-	lines := [][]string{{"", string(figures.Kvorum), string(figures.Apache)}}
+// headlineTables returns the README's tables, one for each set of column headings. It takes the headings and the medians from the benchmarks page, so
+// that a figure keeps its label, and a test can compare the two pages.
+func headlineTables(page string) (string, error) {
+	var all [][][]string
 	for _, h := range headlines {
-		const median = ` ([^|(]+?)(?: \([^|]*\))? \|`
-		match := regexp.MustCompile(`(?m)^\| ` + regexp.QuoteMeta(h.row) + ` \|` + median + median).FindStringSubmatch(page)
-		if match == nil {
+		header, medians := findRow(page, h.row)
+		if medians == nil {
 			return "", fmt.Errorf("%s has no row %q, which the README repeats", benchmarksPage, h.row)
 		}
-		lines = append(lines, []string{h.title, match[1], match[2]})
+		i := slices.IndexFunc(all, func(lines [][]string) bool { return slices.Equal(lines[0], header) })
+		if i < 0 {
+			i = len(all)
+			all = append(all, [][]string{header})
+		}
+		all[i] = append(all[i], append([]string{h.title}, medians...))
 	}
-	return formatTable(lines), nil
+	var formatted []string
+	for _, lines := range all {
+		formatted = append(formatted, formatTable(lines))
+	}
+	return strings.Join(formatted, "\n"), nil
+}
+
+// findRow returns the medians in a row of the page and the header of its table, both without the ratios. medians is nil if the page has no such row.
+func findRow(page, row string) (header, medians []string) {
+	for line := range strings.Lines(page) {
+		cells := strings.Split(strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(line), "|"), " |"), " | ")
+		cells[0] = strings.TrimSpace(cells[0])
+		switch {
+		case strings.HasPrefix(line, "| | "):
+			header = slices.DeleteFunc(cells, func(cell string) bool { return strings.HasPrefix(cell, ratioHeading) })
+		case cells[0] == row && len(header) > 0 && len(cells) >= len(header):
+			for _, cell := range cells[1:len(header)] {
+				median, _, _ := strings.Cut(cell, " (")
+				medians = append(medians, median)
+			}
+			return header, medians
+		}
+	}
+	return nil, nil
 }
 
 func rewrite(page string, sections map[string]string) error {

@@ -1,5 +1,10 @@
 package main
 
+import (
+	"slices"
+	"strings"
+)
+
 // part is the unit in which a run is resumed.
 type part struct {
 	name  string
@@ -40,6 +45,12 @@ func partNames() (names []string) {
 type table struct {
 	name string
 	test string // the table holds the figures of the tests whose names have this prefix
+}
+
+// parts returns the parts that measure the table.
+func (t table) parts() []part {
+	test, _, _ := strings.Cut(t.test, "/")
+	return slices.DeleteFunc(slices.Clone(parts), func(p part) bool { return !slices.Contains(p.tests, test) })
 }
 
 var tables = []table{

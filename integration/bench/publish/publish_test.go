@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -48,7 +50,7 @@ func TestEachTableHasAPartWhoseTestsExist(t *testing.T) {
 
 func TestEveryTableOfThePageIsGenerated(t *testing.T) {
 	page := readFiles(t, benchmarksPage)
-	for _, of := range append([]table{{name: runSection}}, tables...) {
+	for _, of := range tables {
 		var err error
 		if page, err = replaceSection(page, of.name, ""); err != nil {
 			t.Fatal(err)
@@ -60,7 +62,7 @@ func TestEveryTableOfThePageIsGenerated(t *testing.T) {
 }
 
 func TestREADMERepeatsThePublishedMedians(t *testing.T) {
-	want, err := headlineTable(readFiles(t, benchmarksPage))
+	want, err := headlineTables(readFiles(t, benchmarksPage))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,6 +81,7 @@ func TestRecordedFiguresBecomeATable(t *testing.T) {
 		{Row: "Size", Column: figures.Kvorum, Text: "5 B", Number: 5},
 		{Row: "Time", Column: figures.Apache, Text: "25 s", Number: 25},
 		{Row: "Rate", Column: figures.Apache, Text: "2/s", Number: 2},
+		{Row: "Rate", Column: figures.ApacheFlushed, Text: "1/s", Number: 1},
 	} {
 		figures.Record(t, f)
 	}
@@ -86,11 +89,12 @@ func TestRecordedFiguresBecomeATable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `| | kvorum | Apache Kafka 4.4.0 | Ratio |
-|---|---|---|---|
-| Rate | 3/s | 2/s | 1.5 : 1 |
-| Time | 1 s | 25 s | 1 : 25 |
-| Size | 5 B | - | - |
+	const want = "| | kvorum, default (fsync) | Apache Kafka 4.4.0, default (no fsync) | Apache Kafka 4.4.0, `flush.messages=1` (fsync) " +
+		"| Ratio to default | Ratio to `flush.messages=1` |" + `
+|---|---|---|---|---|---|
+| Rate | 3/s | 2/s | 1/s | 1.5 : 1 | 3.0 : 1 |
+| Time | 1 s | 25 s | - | 1 : 25 | - |
+| Size | 5 B | - | - | - | - |
 
 Apache Kafka 4.4.0, Rate: still compiling.
 `
@@ -108,5 +112,34 @@ func TestAnInterruptedPartIsMeasuredAgain(t *testing.T) {
 	}
 	if missing := r.missing(); len(missing) != len(parts)-1 || missing[0].name != parts[1].name {
 		t.Errorf("the missing parts are %v, want all but the first", missing)
+	}
+}
+
+func TestHeadlinesKeepTheHeadingsOfTheirTables(t *testing.T) {
+	page := "| | a (fsync) | b | c | Ratio to b |\n| " + headlines[0].row + " | 1 (0-2) | 2 | 3 | 1 : 2 |\n\n| | old a | b |\n"
+	want := "| | a (fsync) | b | c |\n|---|---|---|---|\n| " + headlines[0].title + " | 1 | 2 | 3 |\n\n| | old a | b |\n|---|---|---|\n"
+	for _, h := range headlines[1:] {
+		page += "| " + h.row + " | 4 | 5 (4-6) |\n"
+		want += "| " + h.title + " | 4 | 5 |\n"
+	}
+	if got, err := headlineTables(page); got != want || err != nil {
+		t.Errorf("got %v and:\n%s\nwant:\n%s", err, got, want)
+	}
+}
+
+func TestATableIsPublishedOnceItsOwnPartsHaveFinished(t *testing.T) {
+	r := results{dir: t.TempDir(), commit: "0123abcd"}
+	failover := tables[slices.IndexFunc(tables, func(of table) bool { return of.name == "failover" })]
+	for _, p := range failover.parts() {
+		if _, err := r.section(failover); !errors.Is(err, fs.ErrNotExist) {
+			t.Fatalf("without the part %s, got %v", p.name, err)
+		}
+		figure := `{"Test": "` + failover.test + `", "Row": "Outage", "Column": "` + p.name + `", "Text": "1 s"}`
+		if err := os.WriteFile(r.file(p), []byte(figure), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := r.section(failover); err != nil || !strings.Contains(got, "| Outage | 1 s | 1 s |") || !strings.Contains(got, "at commit 0123abcd") {
+		t.Errorf("got %v and:\n%s", err, got)
 	}
 }

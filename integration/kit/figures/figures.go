@@ -16,10 +16,11 @@ const FileVariable = "KVORUM_BENCH_FIGURES"
 // Column is the heading of a column in a table of figures.
 type Column string
 
-// The columns of a comparison.
+// The columns of a comparison. Kvorum and Apache have their default flush configs, unless a row specifies another one.
 const (
-	Kvorum Column = "kvorum"
-	Apache Column = "Apache Kafka 4.4.0"
+	Kvorum        Column = "kvorum"
+	Apache        Column = "Apache Kafka 4.4.0"
+	ApacheFlushed Column = Apache + ", `flush.messages=1`"
 )
 
 // Figure is one cell of a table.
