@@ -27,7 +27,7 @@ func Generate(seed uint64, length time.Duration, kinds []Kind) Plan {
 	oneIn := func(n int) bool { return r.IntN(n) == 0 }
 	p := Plan{Seed: seed, Layout: Layout{
 		SeparateControllers: oneIn(4), FourthBroker: oneIn(2), Racks: oneIn(3), TwoLogDirs: oneIn(3), HostNames: oneIn(2),
-		Tiered: !oneIn(3), Flushed: oneIn(3), Balancer: oneIn(2), Mirror: oneIn(3),
+		Tiered: !oneIn(3), Unflushed: oneIn(4), Balancer: oneIn(2), Mirror: oneIn(3),
 	}}
 	// Some seeds restart no node, because a restart hides a leak. The others omit some destructive kinds, because one fault can hide the next.
 	steady := oneIn(8)

@@ -22,7 +22,7 @@ type Layout struct {
 	TwoLogDirs          bool
 	HostNames           bool // the nodes find each other through DNS
 	Tiered              bool
-	Flushed             bool // every record is flushed before it is acknowledged
+	Unflushed           bool // the cluster has opted out of flushing
 	Balancer            bool // the balancer is in auto mode
 	Mirror              bool
 }

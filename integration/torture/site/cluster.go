@@ -140,7 +140,7 @@ func (c *Cluster) Bootstrap() (addresses []string) {
 // Features returns what decides the cluster's periodic tasks.
 func (c *Cluster) Features() age.Features {
 	l := c.Layout
-	return age.Features{Tiered: l.Tiered, Flushed: l.Flushed, Balancer: l.Balancer, Mirror: l.Mirror, Hooks: HasHooks(c.Site.Binary)}
+	return age.Features{Tiered: l.Tiered, Flushed: !l.Unflushed, Balancer: l.Balancer, Mirror: l.Mirror, Hooks: HasHooks(c.Site.Binary)}
 }
 
 // HasHooks reports whether a binary was built with the planted tag, which lets a test step its clock and shorten its constant intervals.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -120,8 +121,8 @@ func (n *Node) Install() {
 	if layout.Tiered {
 		configs["kvorum.remote.storage.url"] = n.Cluster.BucketURL()
 	}
-	if layout.Flushed {
-		configs["log.flush.interval.messages"] = "1"
+	if layout.Unflushed {
+		configs["log.flush.interval.messages"] = fmt.Sprint(int64(math.MaxInt64)) // Earlier releases accept only a number.
 	}
 	if layout.Balancer {
 		configs["kvorum.balancer.mode"] = "auto"

@@ -21,7 +21,7 @@ var diskFaults = []kind{
 	{plan.Kind{Name: "full-disk", Class: plan.Damaging, Weight: 2}, step.fillDisk},
 	{plan.Kind{Name: "power-loss", Class: plan.Damaging, Weight: 3, Longest: 20}, step.losePower},
 	{plan.Kind{Name: "old-copy", Class: plan.Damaging, Weight: 2}, step.restoreOldCopy},
-	{plan.Kind{Name: "blackout", Class: plan.Exclusive, Weight: 6, Longest: 5, Needs: func(l plan.Layout) bool { return l.Flushed }}, step.blackout},
+	{plan.Kind{Name: "blackout", Class: plan.Exclusive, Weight: 6, Longest: 5, Needs: func(l plan.Layout) bool { return !l.Unflushed }}, step.blackout},
 }
 
 func (s step) pickDisk() (d site.Disk, name string) {
@@ -56,7 +56,8 @@ func (s step) fillDisk(ctx context.Context) error {
 
 func (s step) losePower(ctx context.Context) error { return s.cutPower(ctx, s.node) }
 
-// blackout needs flushed topics. Otherwise, the guarantee allows the loss of all recent records.
+// blackout runs on a cluster without any flush config, and excuses no loss. It never shares a round with a downgrade, whose release may not flush by
+// default. A cluster that has opted out of flushing may lose all recent records.
 func (s step) blackout(ctx context.Context) error { return s.cutPower(ctx, s.Main.Nodes()...) }
 
 // cutPower cuts the network first, because a machine without power does not close its connections.

@@ -163,9 +163,9 @@ func (s step) changeRetention(ctx context.Context, t *workload.Topic) error {
 
 // changeConfig makes changes that must not delete any record.
 func (s step) changeConfig(ctx context.Context, t *workload.Topic) error {
-	changes := []string{
-		"--set flush.messages=1", "--delete flush.messages", "--set compression.type=zstd", "--delete compression.type",
-		"--set index.interval.bytes=256", "--set min.cleanable.dirty.ratio=0.01",
+	changes := []string{"--set compression.type=zstd", "--delete compression.type", "--set index.interval.bytes=256", "--set min.cleanable.dirty.ratio=0.01"}
+	if s.Main.Layout.Unflushed { // In the other layouts, a blackout must find only defaults.
+		changes = append(changes, "--set flush.messages=1", "--delete flush.messages")
 	}
 	if s.Main.Layout.Tiered && !t.Compacted {
 		changes = append(changes, "--set remote.storage.enable=true")
