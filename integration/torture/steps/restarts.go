@@ -25,8 +25,9 @@ var restarts = []kind{
 	{plan.Kind{Name: "downgrade", Class: plan.Exclusive, Weight: 5, Longest: 30, Excludes: needCurrentRelease}, inTurn(step.downgrade)},
 }
 
-// needCurrentRelease lists the steps whose checks rest on the deletion guarantee, or on a promotion's reset of the producers.
-var needCurrentRelease = []string{"retention", "trim", "mirror-pause", "mirror-outage", "mirror-promote", "mirror-failover"}
+// needCurrentRelease lists the steps whose checks rest on the deletion guarantee, or on a promotion's reset of the producers. It also lists those that
+// create topics, because the cluster has no replication config, and release 0.10.0 then creates one replica.
+var needCurrentRelease = []string{"retention", "trim", "recreate", "undelete", "mirror-pause", "mirror-outage", "mirror-promote", "mirror-failover"}
 
 // hasTime reports whether a procedure may start, or continue with another node. The rest of the round's time is for completing what has been started.
 func hasTime(ctx context.Context) bool {
