@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"kvorum/internal/bounded/fair"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -215,28 +217,32 @@ func (a *autoCreate) send(ctx context.Context, by *listener.Request, req *kmsg.C
 // (AutoTopicCreationManager.creatableTopic).
 func (a *autoCreate) topic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, a.node.Cluster.NumPartitions, a.node.Cluster.DefaultReplicationFactor
+	t.Topic, t.NumPartitions = name, a.node.Cluster.NumPartitions
+	t.ReplicationFactor = cmp.Or(a.node.Cluster.DefaultReplicationFactor, -1)
 	var configs [][2]string
 	switch name {
 	case group.Topic:
 		o := a.node.Broker.Offsets
-		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
+		t.NumPartitions = o.Partitions
+		a.setFactor(&t, "offsets.topic.replication.factor", o.ReplicationFactor)
 		configs = [][2]string{
 			{"cleanup.policy", "compact"}, {"compression.type", "producer"}, {"segment.bytes", strconv.Itoa(int(o.SegmentBytes))},
 		}
 	case sharecoord.Topic: // ShareCoordinatorService.shareGroupStateTopicConfigs
 		o := a.node.Broker.ShareState
-		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
+		t.NumPartitions = o.Partitions
+		a.setFactor(&t, "share.coordinator.state.topic.replication.factor", o.ReplicationFactor)
 		configs = [][2]string{
 			{"cleanup.policy", "delete"}, {"compression.type", "producer"}, {"segment.bytes", strconv.Itoa(int(o.SegmentBytes))},
-			{"min.insync.replicas", strconv.Itoa(o.MinISR)}, {"retention.ms", "-1"},
+			{"min.insync.replicas", a.minISR("share.coordinator.state.topic.min.isr", o.MinISR)}, {"retention.ms", "-1"},
 		}
 	case txn.Topic: // TransactionLog and TransactionStateManager.transactionTopicConfigs
 		o := a.node.Broker.Transactions
-		t.NumPartitions, t.ReplicationFactor = o.Partitions, o.ReplicationFactor
+		t.NumPartitions = o.Partitions
+		a.setFactor(&t, "transaction.state.log.replication.factor", o.ReplicationFactor)
 		configs = [][2]string{
 			{"cleanup.policy", "compact"}, {"compression.type", "uncompressed"}, {"segment.bytes", strconv.Itoa(int(o.SegmentBytes))},
-			{"min.insync.replicas", strconv.Itoa(o.MinISR)}, {"unclean.leader.election.enable", "false"},
+			{"min.insync.replicas", a.minISR("transaction.state.log.min.isr", o.MinISR)}, {"unclean.leader.election.enable", "false"},
 		}
 	}
 	for _, c := range configs {
@@ -245,4 +251,21 @@ func (a *autoCreate) topic(name string) kmsg.CreateTopicsRequestTopic {
 		t.Configs = append(t.Configs, entry)
 	}
 	return t
+}
+
+// setFactor sets the replication factor of an internal topic to the value of the config key. If that config is not set, the controller may use fewer replicas.
+func (a *autoCreate) setFactor(t *kmsg.CreateTopicsRequestTopic, key string, value int16) {
+	t.ReplicationFactor = value
+	if _, set := a.node.Static[key]; !set {
+		replication.RequestDefaultFactor(t)
+	}
+}
+
+// minISR returns the min.insync.replicas of an internal topic, given the value of the config key. If that config is not set, the controller may adapt it to
+// the replication factor.
+func (a *autoCreate) minISR(key string, value int) string {
+	if _, set := a.node.Static[key]; !set {
+		return config.StoredDefault(value)
+	}
+	return strconv.Itoa(value)
 }

@@ -17,8 +17,9 @@ import (
 func (b *Broker) newCatalogs() *catalog.Catalogs {
 	own := b.cfg.Node.Broker
 	topic := catalog.TopicSettings(own.Remote.Metadata)
-	// Small clusters already lower the replication factor of __consumer_offsets. The number of registered brokers would be too low while a cluster starts.
-	topic.ReplicationFactor = cmp.Or(topic.ReplicationFactor, own.Offsets.ReplicationFactor)
+	if _, set := b.cfg.Node.Static["offsets.topic.replication.factor"]; set { // The value that suits __consumer_offsets suits this topic too.
+		topic.ReplicationFactor = cmp.Or(topic.ReplicationFactor, own.Offsets.ReplicationFactor)
+	}
 	return catalog.New(catalog.Config{
 		Images: b.visible, Dial: b.toBrokersAs("remote-catalog"), NewTopic: topic, Create: b.createOwnTopic,
 		LogConfig:        func() storage.LogConfig { return b.replicas.TopicConfig(catalog.Topic) },

@@ -40,7 +40,7 @@ func lines(t *testing.T, name string) []string {
 var scopesOf = map[string]Scope{"node": ScopeNode, "dynbroker": ScopeCluster, "topic": ScopeTopic, "group": ScopeGroup, "client-metrics": ScopeClientMetrics}
 
 // saferDefaults are the defaults that deliberately differ from Apache Kafka's.
-var saferDefaults = map[string]string{"flush.messages": "1", "log.flush.interval.messages": "1"}
+var saferDefaults = map[string]string{"default.replication.factor": "3", "flush.messages": "1", "log.flush.interval.messages": "1"}
 
 // TestRegistryMatchesApacheKafka compares every config definition with Apache Kafka's ConfigDef.
 func TestRegistryMatchesApacheKafka(t *testing.T) {

@@ -47,7 +47,7 @@ var topicKeys = table(ScopeTopic, []Key{
 	{Name: "unclean.leader.election.enable", Type: Boolean, Default: is("false"), Fallback: nodeKey("unclean.leader.election.enable"),
 		Doc: "Allows a replica outside the ISR to become leader as a last resort, which can lose acknowledged records."},
 	{Name: "min.insync.replicas", Type: Int, Default: is("1"), Valid: atLeast(1), Fallback: nodeKey("min.insync.replicas"),
-		Doc: "Minimum ISR size for a write with acks=all to succeed."},
+		Doc: "Minimum ISR size for a write with acks=all to succeed. " + defaultMinISRDoc},
 	{Name: "compression.type", Type: String, Default: is("producer"),
 		Valid:    oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"),
 		Fallback: nodeKey("compression.type"), Doc: "Compression codec of stored batches. The value producer retains the codec that the producer used."},

@@ -156,7 +156,7 @@ type ClusterRules struct {
 	BrokerSessionTimeout time.Duration
 
 	NumPartitions            int32
-	DefaultReplicationFactor int16
+	DefaultReplicationFactor int16 // 0 if it is not set
 	DeleteTopicEnable        bool
 
 	AutoLeaderRebalance           bool

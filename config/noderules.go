@@ -22,7 +22,6 @@ func (p *nodeParser) rules(n *Node) {
 	n.Cluster = ClusterRules{
 		BrokerSessionTimeout:          p.millis("broker.session.timeout.ms"),
 		NumPartitions:                 int32(p.int("num.partitions")),
-		DefaultReplicationFactor:      int16(min(p.int("default.replication.factor"), math.MaxInt16)),
 		DeleteTopicEnable:             p.value("delete.topic.enable").Bool,
 		AutoLeaderRebalance:           p.value("auto.leader.rebalance.enable").Bool,
 		LeaderImbalanceCheckInterval:  p.seconds("leader.imbalance.check.interval.seconds"),
@@ -33,6 +32,9 @@ func (p *nodeParser) rules(n *Node) {
 		FenceOnDeath:                  p.value("kvorum.broker.fence.on.death").Bool,
 		HangTimeout:                   p.millis("kvorum.broker.hang.timeout.ms"),
 		MaxInflight:                   p.int("kvorum.controller.max.inflight"),
+	}
+	if p.set("default.replication.factor") {
+		n.Cluster.DefaultReplicationFactor = int16(min(p.int("default.replication.factor"), math.MaxInt16))
 	}
 	if ms := p.int("kvorum.broker.hang.timeout.ms"); 0 < ms && ms < minHangTimeoutMs {
 		p.fail("kvorum.broker.hang.timeout.ms", "kvorum.broker.hang.timeout.ms=%d is too short, because a healthy broker can be silent for half a second; use at "+

@@ -143,6 +143,7 @@ func (l Layers) resolve(keys map[string]*Key, own Source, configs map[string]str
 // such as configs from older Apache Kafka versions.
 func (l Layers) DescribeTopic(configs map[string]string) []Entry {
 	entries := l.describe(topicKeys, FromTopic, configs)
+	describeStoredDefault(entries, configs)
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		if topicIndex[name] != nil {
 			continue

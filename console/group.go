@@ -150,8 +150,7 @@ func unassignedHint(g *groups.Group) markup.Part {
 		return markup.Parts{}
 	}
 	return markup.El("p", widget.Prose("Members are assigned partitions once their topics exist and the brokers have created "+
-		"`__share_group_state`. With fewer than three brokers, set `share.coordinator.state.topic.replication.factor=1` and "+
-		"`share.coordinator.state.topic.min.isr=1`."))
+		"`__share_group_state`. That fails if `share.coordinator.state.topic.replication.factor` exceeds the number of brokers."))
 }
 
 func offsetsTable(v *web.Request, g *groups.Group) markup.Part {

@@ -8,6 +8,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
 	"kvorum/protocol/balancer"
 	"kvorum/protocol/mirror"
@@ -24,8 +25,8 @@ func BalancerGoal(a *Author) string {
 }
 
 // IsBookkeeping reports whether a record only tracks another change: the balancer's entry and throttles for a move, the owner that guardrails
-// record for a topic, or the progress of a mirror. Such records are frequent, and would hide the changes that an operator looks for. The controller's own
-// entries do not count if scope, the path being listed, selects their resource.
+// record for a topic, the entries of the default replication, or the progress of a mirror. Such records are frequent, and would hide the changes that an
+// operator looks for. The controller's own entries do not count if scope, the path being listed, selects their resource.
 //
 // Unstable: IsBookkeeping is exported only for kvorum's own packages.
 func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
@@ -40,7 +41,7 @@ func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 	case strings.HasPrefix(config.ResourceName, "guardrails.owners."):
 		return c.Author == nil || c.Author.Request != requestName(int16(protocol.KeyAlterGuardrails))
 	}
-	return config.ResourceName == balancerstate.Moves.Resource().Name || isMirrorBookkeeping(c, config)
+	return config.ResourceName == balancerstate.Moves.Resource().Name || replication.IsResource(config.ResourceName) || isMirrorBookkeeping(c, config)
 }
 
 // isMirrorBookkeeping is true for stop points, for the groups and configs that a mirror remembers, for the later parts of a long credential, and for

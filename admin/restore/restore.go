@@ -17,9 +17,11 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/admin/security"
 	"kvorum/admin/topics"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
 )
 
@@ -267,6 +269,12 @@ func (r *restoration) topics(ctx context.Context) error {
 		wanted := topics.NewTopic{Name: t.Name, Partitions: t.PartitionCount(), ReplicationFactor: targetReplicas(t.Partition(0))}
 		if c := r.from.Config(image.Resource{Type: image.ResourceTopic, Name: t.Name}); c != nil {
 			wanted.Configs = c.Values()
+		}
+		if config.IsStoredDefault(wanted.Configs[config.MinISRKey]) { // This cluster chooses its own default.
+			delete(wanted.Configs, config.MinISRKey)
+		}
+		if replication.AwaitsRaise(r.from, t.ID) {
+			wanted.ReplicationFactor = -1
 		}
 		now, exists := current[t.Name]
 		r.note(Topics, t.Name, exists, compareTopic(now, t, wanted.Configs), func() error {

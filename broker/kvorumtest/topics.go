@@ -11,8 +11,8 @@ import (
 // Topic describes a topic to create when the cluster starts. Pass it to Topics.
 type Topic struct {
 	Name string
-	// Partitions is the number of partitions, and Replicas is the replication factor. Leave them 0 to use the brokers' num.partitions and
-	// default.replication.factor, which default to 1.
+	// Partitions is the number of partitions, and Replicas is the replication factor. Leave them 0 to use the cluster's defaults: one
+	// partition, with a replica on each of up to three brokers.
 	Partitions, Replicas int
 	Configs              map[string]string
 	// Records are produced in order. Each record goes to the partition in its Partition field, which is 0 unless you set it.

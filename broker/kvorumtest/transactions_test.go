@@ -101,7 +101,7 @@ func TestCommitWithoutALeader(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	cluster := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "t", Partitions: 3}),
+	cluster := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "t", Partitions: 3, Replicas: 1}),
 		kvorumtest.Property("transaction.state.log.replication.factor", "3"), kvorumtest.Property("transaction.state.log.min.isr", "2"))
 	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.TransactionalID("x"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.MetadataMinAge(50*time.Millisecond))

@@ -9,6 +9,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/replication"
 )
 
 // NewRegistration returns the registration request (BrokerRegistration v4) for the broker of node, which starts with the identity start.
@@ -26,7 +27,7 @@ func NewRegistration(
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	for _, s := range image.BrokerFeatures() {
+	for _, s := range append(image.BrokerFeatures(), replication.BrokerFeatures(node.Static)...) {
 		f := kmsg.NewBrokerRegistrationRequestFeature()
 		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = s.Name, s.MinSupportedVersion, s.MaxSupportedVersion
 		req.Features = append(req.Features, f)

@@ -135,7 +135,7 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 		}
 		return n.topicDefaults, nil
 	case image.ResourceBroker:
-		return n.describeNode(r)
+		return n.describeNode(im, r)
 	case image.ResourceClientMetrics:
 		if r.Name == "" {
 			return nil, errcode.New(errcode.InvalidRequest, "Client metrics subscription name must not be empty")
@@ -151,14 +151,23 @@ func (n *Node) describe(im *image.Image, r image.Resource) ([]config.Entry, *err
 	return nil, n.checkNodeID(r.Name, false)
 }
 
-func (n *Node) describeNode(r image.Resource) ([]config.Entry, *errcode.Error) {
+func (n *Node) describeNode(im *image.Image, r image.Resource) ([]config.Entry, *errcode.Error) {
 	if r.Name == "" {
 		return config.DescribeCluster(n.Layers.Written(config.ScopeCluster)), nil
 	}
 	if err := n.checkNodeID(r.Name, true); err != nil {
 		return nil, err
 	}
-	return n.Layers.DescribeBroker(), nil
+	entries := n.Layers.DescribeBroker()
+	for i := range entries {
+		// Tools compare these defaults with the broker count or send them in CreateTopics, so each is the replication factor that a new topic would get.
+		e := &entries[i]
+		if (e.Name == "default.replication.factor" || e.Name == "offsets.topic.replication.factor") && e.Source == config.FromDefault {
+			e.Value = new(strconv.Itoa(max(1, min(im.BrokerCount(), config.DefaultReplicas))))
+			e.Synonyms = []config.Synonym{{Name: e.Name, Value: e.Value, Source: e.Source}}
+		}
+	}
+	return entries, nil
 }
 
 // checkNodeID checks that name is this node's ID.

@@ -212,6 +212,11 @@ func (c *Checker) Configure(r image.Resource, configs map[string]string) *errcod
 	return err
 }
 
+// Inherit checks the removal of one config from a topic.
+func (c *Checker) Inherit(topic, key string) *errcode.Error {
+	return c.Configure(topicResource(topic), c.plannedConfigs(Planned{Name: topic, Configs: map[string]*string{key: nil}}))
+}
+
 func (c *Checker) checkOverrides(topic string, configs map[string]string) (found []Violation) {
 	before := c.configs(topicResource(topic))
 	for r := range c.constraining(topic) {

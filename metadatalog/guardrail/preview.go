@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"kvorum/config"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -40,7 +41,11 @@ func (c *Checker) checkPlanned(p Planned) *errcode.Error {
 	case t == nil:
 		return c.checkPlannedCreation(p)
 	}
-	if err := c.Configure(topicResource(p.Name), c.plannedConfigs(p)); err != nil {
+	configs := c.plannedConfigs(p)
+	if value, changed := p.Configs[minISRKey]; changed && value == nil && t.Partition(0) != nil {
+		replication.SetMinISR(c.im, c.static, p.Name, len(t.Partition(0).Replicas), configs)
+	}
+	if err := c.Configure(topicResource(p.Name), configs); err != nil {
 		return err
 	}
 	if p.Partitions > t.PartitionCount() {
@@ -62,10 +67,15 @@ func (c *Checker) checkPlanned(p Planned) *errcode.Error {
 
 func (c *Checker) checkPlannedCreation(p Planned) *errcode.Error {
 	static := config.Layers{Static: c.static}
+	factor := int(static.Number("default.replication.factor"))
+	if _, set := c.static["default.replication.factor"]; !set {
+		factor = max(1, min(factor, c.im.BrokerCount()))
+	}
 	t := Topic{
 		Name: p.Name, Configs: c.plannedConfigs(p), Partitions: cmp.Or(p.Partitions, int(static.Number("num.partitions"))),
-		ReplicationFactor: cmp.Or(p.ReplicationFactor, int(static.Number("default.replication.factor"))),
+		ReplicationFactor: cmp.Or(p.ReplicationFactor, factor),
 	}
+	replication.SetMinISR(c.im, c.static, t.Name, t.ReplicationFactor, t.Configs)
 	err := c.Create(t)
 	if err == nil {
 		c.set.charge(c.added, &c.view, t.Name, c.principal, t.Partitions)

@@ -34,7 +34,9 @@ type configChange struct {
 	write map[string]*string
 	// drop lists the configs that are removed because the request omitted them.
 	drop []string
-	err  *errcode.Error
+	// replacesAll is true if the request lists all configs that the resource is to have.
+	replacesAll bool
+	err         *errcode.Error
 }
 
 func configRecord(r image.Resource, key string, value *string) record.Message {
@@ -46,13 +48,19 @@ func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys
 // alterConfigs handles the config changes of one request. Each resource is changed completely or not at all. The results are in the same order as
 // changes.
 func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decision, []*errcode.Error) {
-	var records []record.Message
+	var adopted, records []record.Message
 	results := make([]*errcode.Error, len(changes))
 	guard := in.guardrails()
 	for i, c := range changes {
+		c.restoreDefaultMinISR(in)
 		if results[i] = checkConfigChange(in, guard, c); results[i] != nil {
 			continue
 		}
+		var removals []record.Message
+		if removals, results[i] = c.adoptClusterMinISR(in, guard); results[i] != nil {
+			continue
+		}
+		adopted = append(adopted, removals...)
 		for _, key := range sortedKeys(c.write) {
 			records = append(records, configRecord(c.resource, key, c.write[key]))
 		}
@@ -63,7 +71,7 @@ func alterConfigs(in Input, changes []*configChange, validateOnly bool) (Decisio
 	if validateOnly {
 		return Decision{}, results
 	}
-	records = append(records, clearELR(in.Image, records)...)
+	records = slices.Concat(adopted, records, clearELR(in.Image, records)) // A cluster-wide change clears the ELR of the adopted topics too.
 	return Decision{Records: records, Atomic: true, Violations: guard.Tallies()}, results
 }
 
@@ -96,10 +104,15 @@ func clearELR(im *image.Image, records []record.Message) []record.Message {
 func clearELROf(im *image.Image, topic string) []record.Message {
 	var clear []record.Message
 	kept := false
-	for t := range im.Topics() {
-		if topic != "" && t.Name != topic {
-			continue // only broker-level and cluster-level configs apply to all topics
+	topics := im.Topics() // only broker-level and cluster-level configs apply to all topics
+	if topic != "" {
+		topics = func(yield func(*image.Topic) bool) {
+			if t := im.TopicByName(topic); t != nil {
+				yield(t)
+			}
 		}
+	}
+	for t := range topics {
 		for id, p := range t.Partitions() {
 			switch {
 			case len(p.ELR) == 0 && len(p.LastKnownELR) == 0:

@@ -109,7 +109,7 @@ func fullChange(im *image.Image, r image.Resource, configs []kmsg.AlterConfigsRe
 	for _, kv := range configs { // if a name is repeated, the last value wins
 		requested[kv.Name] = kv.Value
 	}
-	c := &configChange{resource: r, write: make(map[string]*string, len(requested))}
+	c := &configChange{resource: r, write: make(map[string]*string, len(requested)), replacesAll: true}
 	for key, value := range requested {
 		c.add(current, key, value)
 	}

@@ -18,6 +18,9 @@ func createdConfigs(layers config.Layers, values map[string]string) []kmsg.Creat
 	for _, e := range entries {
 		kv := kmsg.NewCreateTopicsResponseTopicConfig()
 		value, source := layers.Topic(values, e.Name)
+		if e.Name == minISRKey && config.IsStoredDefault(values[minISRKey]) {
+			source = config.FromDefault
+		}
 		kv.Name, kv.Source, kv.IsSensitive = e.Name, int8(source), e.Sensitive
 		if !e.Sensitive {
 			text := value.String()

@@ -7,11 +7,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -66,6 +68,8 @@ type topicCreation struct {
 	// defaults are the effective configs of a topic without overrides, shared by the results for all such topics. It is nil until the first one is
 	// created.
 	defaults []kmsg.CreateTopicsResponseTopicConfig
+	// defaultMinISR is the stored default min.insync.replicas that defaults includes, or "".
+	defaultMinISR string
 }
 
 // admit performs the checks that ControllerApis makes before the controller sees a topic.
@@ -114,8 +118,10 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	if err := checkZooKeeperAssignment(c.in, nil, assigned); err != nil {
 		return done, err
 	}
+	deadLetters := c.guard.Active() && createsDeadLetterTopic(c.in, req, values)
+	replication.SetMinISR(c.in.Image, c.in.Settings.Static, req.Topic, len(assigned[0]), values)
 	planned := guardrail.Topic{Name: req.Topic, Partitions: len(assigned), ReplicationFactor: len(assigned[0]), Configs: values}
-	guarded := c.guard.Active() && !createsDeadLetterTopic(c.in, req, values)
+	guarded := c.guard.Active() && !deadLetters
 	if guarded {
 		if err := c.guard.Create(planned); err != nil {
 			return done, err
@@ -138,6 +144,10 @@ func (c *topicCreation) decide(req *kmsg.CreateTopicsRequestTopic) (done kmsg.Cr
 	c.records = append(c.records, message(&record.TopicRecord{Name: req.Topic, TopicID: id}))
 	c.addConfigs(req.Topic, values)
 	c.records = appendNewPartitions(c.records, c.in.Image, id, 0, assigned)
+	// ZooKeeper cannot store the entry.
+	if len(assigned[0]) < config.DefaultReplicas && usesDefaultFactor(c.in, req) && !c.in.Migrating() {
+		c.records = append(c.records, replication.AwaitRaise(id, req.Topic))
+	}
 	if guarded {
 		c.records = append(c.records, c.guard.Created(planned, id)...)
 	}
@@ -152,7 +162,9 @@ func (c *topicCreation) addConfigs(name string, values map[string]string) {
 		value := values[key]
 		c.records = append(c.records, configRecord(resource, key, &value))
 	}
-	c.records = append(c.records, clearELR(c.in.Image, c.records[first:])...)
+	if !config.IsStoredDefault(values[minISRKey]) { // A new topic has no ELR. The record only makes the log match Apache Kafka's.
+		c.records = append(c.records, clearELR(c.in.Image, c.records[first:])...)
+	}
 }
 
 // checkNewTopic validates the name of a new topic. As in Apache Kafka, topics in the same request are not checked for collisions with each other.
@@ -215,10 +227,12 @@ func (c *topicCreation) assign(req *kmsg.CreateTopicsRequestTopic) ([][]kafka.Br
 	if partitions == -1 {
 		partitions = int(c.in.Settings.NumPartitions)
 	}
-	if factor == -1 {
+	usable := usableBrokers(c.in.Image)
+	if usesDefaultFactor(c.in, req) {
+		usable, factor = defaultPlacement(c.in.Image)
+	} else if factor == -1 {
 		factor = int(c.in.Settings.DefaultReplicationFactor)
 	}
-	usable := usableBrokers(c.in.Image)
 	if partitions > maxNewPartitions || factor <= len(usable) && partitions*factor > maxNewReplicas {
 		return nil, tooManyPartitions()
 	}
@@ -380,11 +394,12 @@ func (c *topicCreation) createdTopic(name string, id kafka.TopicID, assigned [][
 }
 
 func (c *topicCreation) effectiveConfigs(values map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
-	if len(values) > 0 {
+	minISR := values[minISRKey]
+	if len(values) > 1 || len(values) == 1 && !config.IsStoredDefault(minISR) {
 		return createdConfigs(c.in.layers(), values)
 	}
-	if c.defaults == nil {
-		c.defaults = c.in.Memo.topicDefaults(c.in.layers())
+	if c.defaults == nil || minISR != c.defaultMinISR {
+		c.defaults, c.defaultMinISR = c.in.Memo.topicDefaults(c.in.layers(), values), minISR
 	}
 	return c.defaults
 }

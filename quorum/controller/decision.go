@@ -124,7 +124,7 @@ type Settings struct {
 	UncleanRecovery          RecoveryMode         // unclean.recovery.manager.enabled
 	UncleanRecoveryTimeoutMs int64                // unclean.recovery.timeout.ms
 	NumPartitions            int32                // num.partitions
-	DefaultReplicationFactor int16                // default.replication.factor
+	DefaultReplicationFactor int16                // default.replication.factor, or 0 if it is not set
 	DeleteTopicEnable        bool                 // delete.topic.enable
 	ZooKeeperMigration       bool                 // zookeeper.metadata.migration.enable
 	InterBrokerListener      string               // inter.broker.listener.name, which brokers in ZooKeeper mode must have

@@ -14,6 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -293,7 +294,7 @@ func checkStoredConfig(im *image.Image, r *record.ConfigRecord) error {
 	if resource.Type == image.ResourceTopic && im.TopicByName(resource.Name) == nil {
 		return fmt.Errorf("topic %s has configs but does not exist", resource.Name)
 	}
-	if r.Value == nil || resource.Type == image.ResourceBroker {
+	if r.Value == nil || resource.Type == image.ResourceBroker || resource.Type == image.ResourceController && replication.IsResource(resource.Name) {
 		return nil
 	}
 	key, ok := config.Lookup(configScope(resource), r.Name)

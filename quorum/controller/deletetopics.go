@@ -10,6 +10,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -84,6 +85,7 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 		d.records = append(d.records, d.guard.Deleted(topic)...)
 		d.records = append(d.records, mirrorstate.Forget(d.in.Image, topic)...)
+		d.records = append(d.records, replication.EndRaise(d.in.Image, topic.ID)...)
 	}
 	d.addResult(&topic.Name, topic.ID, err)
 }

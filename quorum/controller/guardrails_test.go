@@ -211,7 +211,7 @@ func TestGuardrailsAllowChangesTowardCompliance(t *testing.T) {
 func TestGuardrailsCheckInheritedDefaults(t *testing.T) {
 	g := newGuarded(t)
 	g.accepts(g.rule("isr", `{"topics":["prod.*"],"min_insync_replicas":2}`))
-	g.rejects(g.create(newTopic("prod.a", 1, 3)), "min.insync.replicas of topic prod.a: requested 1 (cluster default), allowed at least 2")
+	g.rejects(g.create(newTopic("prod.a", 1, 2)), "min.insync.replicas of topic prod.a: requested 1 (cluster default), allowed at least 2")
 	g.accepts(g.configure("broker: min.insync.replicas=2"))
 	g.accepts(g.create(newTopic("prod.a", 1, 3), newTopic("dev", 1, 1)))
 	g.rejects(g.configure("broker: min.insync.replicas=1"), "topic prod.a")

@@ -18,6 +18,7 @@ import (
 // cache. A Memo must be used by a single event loop with a single Settings.
 type Memo struct {
 	broker, cluster map[string]string // the inputs from which defaults was computed
+	topic           map[string]string
 	defaults        []kmsg.CreateTopicsResponseTopicConfig
 
 	own, all *image.ResourceConfig // the inputs from which layers was computed
@@ -64,15 +65,16 @@ func (m *Memo) layersOf(im *image.Image, s *Settings) config.Layers {
 	return layers
 }
 
-// topicDefaults returns createdConfigs for a topic without overrides. The result is shared between responses and must not be modified. A nil Memo
-// always recomputes it.
-func (m *Memo) topicDefaults(l config.Layers) []kmsg.CreateTopicsResponseTopicConfig {
+// topicDefaults returns createdConfigs for a topic that stores at most a default min.insync.replicas. The result is shared between responses and must
+// not be modified. A nil Memo always recomputes it.
+func (m *Memo) topicDefaults(l config.Layers, topic map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
 	if m == nil {
-		return createdConfigs(l, nil)
+		return createdConfigs(l, topic)
 	}
-	if m.defaults == nil || !maps.Equal(m.broker, l.Broker) || !maps.Equal(m.cluster, l.Cluster) {
+	if m.defaults == nil || !maps.Equal(m.broker, l.Broker) || !maps.Equal(m.cluster, l.Cluster) || !maps.Equal(m.topic, topic) {
+		m.topic = maps.Clone(topic)
 		m.broker, m.cluster = maps.Clone(l.Broker), maps.Clone(l.Cluster)
-		m.defaults = createdConfigs(l, nil)
+		m.defaults = createdConfigs(l, topic)
 	}
 	return m.defaults
 }

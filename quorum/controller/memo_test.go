@@ -18,11 +18,11 @@ func TestMemo(t *testing.T) {
 		{Broker: map[string]string{"log.retention.ms": "3000"}, Cluster: map[string]string{"log.retention.ms": "2000"}},
 		{},
 	} {
-		got := m.topicDefaults(l)
+		got := m.topicDefaults(l, nil)
 		if want := createdConfigs(l, nil); !reflect.DeepEqual(got, want) {
 			t.Errorf("layers %v: got %v, want %v", l, got, want)
 		}
-		if again := m.topicDefaults(l); &again[0] != &got[0] {
+		if again := m.topicDefaults(l, nil); &again[0] != &got[0] {
 			t.Errorf("layers %v: the result was recomputed", l)
 		}
 	}

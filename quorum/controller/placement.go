@@ -110,7 +110,7 @@ func newPlacer(random *rand.Rand, brokers []*image.Broker) *placer {
 	}
 	for _, b := range brokers {
 		r := rackOf(b.Rack)
-		if b.Fenced {
+		if !b.Active() {
 			r.fenced = append(r.fenced, b.ID)
 		} else {
 			r.unfenced = append(r.unfenced, b.ID)
@@ -149,6 +149,39 @@ func (p *placer) place(all []kafka.BrokerID, factor int) []kafka.BrokerID {
 		}
 	}
 	return all
+}
+
+// extend returns replicas with further unfenced brokers, up to a total of factor. Each is from a rack that has the fewest of the partition's replicas.
+func (p *placer) extend(im *image.Image, replicas []kafka.BrokerID, factor int) []kafka.BrokerID {
+	all := slices.Clone(replicas)
+	for len(all) < factor {
+		p.random.Shuffle(len(p.racks), func(i, j int) { p.racks[i], p.racks[j] = p.racks[j], p.racks[i] })
+		var best *placerRack
+		fewest := 0
+		for _, r := range p.racks {
+			if containsAll(all, r.unfenced) {
+				continue
+			}
+			if used := countInRack(im, all, im.Broker(r.unfenced[0]).Rack); best == nil || used < fewest {
+				best, fewest = r, used
+			}
+		}
+		if best == nil {
+			break
+		}
+		id, _ := takeNext(best.unfenced, all)
+		all = append(all, id)
+	}
+	return all
+}
+
+func countInRack(im *image.Image, ids []kafka.BrokerID, rack *string) (count int) {
+	for _, id := range ids {
+		if b := im.Broker(id); b != nil && (b.Rack == rack || b.Rack != nil && rack != nil && *b.Rack == *rack) {
+			count++
+		}
+	}
+	return count
 }
 
 // next returns the rack's next unused broker, preferring an unfenced one.

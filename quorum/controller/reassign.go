@@ -29,6 +29,7 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 		result := kmsg.NewAlterPartitionAssignmentsResponseTopic()
 		result.Topic = requested.Topic
 		topic := in.Image.TopicByName(requested.Topic)
+		few := false
 		for j := range requested.Partitions {
 			done := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 			done.Partition = requested.Partitions[j].Partition
@@ -42,8 +43,12 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 					"%v of %s:%d was confirmed in time. These brokers may be down or starting, or their log may be damaged. "+
 					"Check them, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
 			}
+			few = few || err == nil && choosesFewReplicas(c.old, requested.Partitions[j].Replicas)
 			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)
+		}
+		if few {
+			pass.keepFewReplicas(in, topic)
 		}
 		resp.Topics = append(resp.Topics, result)
 	}

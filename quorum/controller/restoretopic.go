@@ -9,6 +9,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -44,6 +45,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	if !t.Replace.IsZero() {
 		c.records = append(c.records, message(&record.RemoveTopicRecord{TopicID: t.Replace}))
 		c.records = append(c.records, mirrorstate.Forget(in.Image, in.Image.Topic(t.Replace))...)
+		c.records = append(c.records, replication.EndRaise(in.Image, t.Replace)...)
 	}
 	c.records = append(c.records, message(&record.TopicRecord{Name: t.Name, TopicID: t.TopicID}))
 	c.addConfigs(t.Name, t.Configs)

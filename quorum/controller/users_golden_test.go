@@ -81,6 +81,10 @@ func TestUserRequestsMatchApacheKafkaLogs(t *testing.T) {
 			other := newCluster(t, image.MV43IV0).in // settings that allow everything
 			in.Rand, in.Settings, in.Caller = other.Rand, other.Settings, other.Caller
 			got := test.decide(t, in, wrote)
+			got.Records = slices.DeleteFunc(got.Records, func(m record.Message) bool { // Apache Kafka does not distinguish its placeholder from an explicit 1.
+				r, ok := m.Record.(*record.ConfigRecord)
+				return ok && r.ResourceName == "replication.explicit"
+			})
 			compareRecords(t, in.Image, asWritten(got.Records, wrote), sortConfigs(wrote))
 		})
 	}

@@ -21,6 +21,7 @@ func (c *Core) newTimers() []timer {
 	timers := []timer{
 		{name: "fence expired brokers", every: c.sessionCheckMs(), decide: c.fenceExpired},
 		{name: "sync the voter set with the Raft membership", every: voterCheckMs, decide: c.followMembership},
+		{name: "raise the default replication factor", every: raiseCheckMs, decide: c.raiseReplication},
 		{name: "expire delegation tokens", every: aging.ScaleMs(3_600_000), decide: once(controller.ExpireTokens), changes: &c.stats.TokenExpiries},
 	}
 	if c.cfg.MaxIdleMs > 0 {
@@ -36,6 +37,18 @@ func (c *Core) newTimers() []timer {
 		timers = append(timers, timer{name: "reconcile copied partitions", every: s.SessionTimeoutMs, decide: controller.ReconcileCopiedPartitions})
 	}
 	return timers
+}
+
+// raiseCheckMs is the interval between searches for topics that can get more replicas. It shares the wakeups of the voter check.
+const raiseCheckMs = voterCheckMs
+
+func (c *Core) raiseReplication(in controller.Input) (controller.Decision, bool) {
+	d := controller.RaiseReplication(in)
+	if len(d.Records) > 0 {
+		c.out.Notes = append(c.out.Notes, Note{Text: "raising the replication of topics that were created on fewer than three brokers",
+			Attrs: []any{"records", len(d.Records)}})
+	}
+	return d, false
 }
 
 // electionTimer is the name of the timer that looks for partitions without a leader.

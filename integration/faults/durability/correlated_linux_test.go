@@ -72,6 +72,9 @@ func startRound(t *testing.T, s scenario) *round {
 		r.operator = newOperator(t, cluster.FormatReference(t.Context(), t, binary, nil))
 	} else {
 		r.operator = newOperator(t, cluster.FormatSixProcesses(t.Context(), t, binary))
+		for _, n := range r.Controllers { // The reference cluster covers a minimum of 2.
+			n.AddProperties(t, map[string]string{"min.insync.replicas": "1"})
+		}
 	}
 	r.damaged = r.Nodes[s.victim]
 	for _, n := range r.Nodes {

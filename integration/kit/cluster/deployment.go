@@ -135,7 +135,7 @@ func (o Options) hosts(t testing.TB) (hosts []string, firstPort int) {
 }
 
 // FormatSixProcesses formats three controllers (IDs 1 to 3) and three brokers (IDs 4 to 6),
-// without TLS or SASL. Only their roles and addresses are configured, so min.insync.replicas is 1.
+// without TLS or SASL. Only their roles and addresses are configured, so the replication defaults apply.
 func FormatSixProcesses(ctx context.Context, t testing.TB, binary string) *Deployment {
 	t.Helper()
 	return FormatSixProcessesAt(ctx, t, binary, nil)
@@ -144,7 +144,7 @@ func FormatSixProcesses(ctx context.Context, t testing.TB, binary string) *Deplo
 // FormatSixProcessesAt is like FormatSixProcesses, but runs the nodes at six places, in the order of their IDs.
 func FormatSixProcessesAt(ctx context.Context, t testing.TB, binary string, places []Place) *Deployment {
 	t.Helper()
-	o := Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease, Places: places}
+	o := Options{Size: 3, Binary: binary, ReleaseVersion: latestRelease, Places: places, DefaultReplication: true}
 	q := FormatKvorum(ctx, t, o)
 	d := q.Deployment(t)
 	for i, address := range o.addresses(t, o.Size, 3, clientPort) {

@@ -186,6 +186,9 @@ func formatKvorum(ctx context.Context, t testing.TB, o Options, change func(i in
 			"kvorum.raft.listener":                raft[i],
 			"kvorum.raft.voters":                  strings.Join(voters, ","),
 		}
+		if !o.DefaultReplication {
+			p["default.replication.factor"], p["min.insync.replicas"] = "1", "1"
+		}
 		maps.Copy(p, secured)
 		maps.Copy(p, o.Properties)
 		client := change(i, p)

@@ -54,6 +54,9 @@ type Options struct {
 	Properties     map[string]string // added to each server.properties
 	Scram          string            // value of --add-scram; "" for no user
 	Dir            string            // parent directory of kvorum controllers; "" for a temporary directory
+	// DefaultReplication leaves kvorum controllers their own replication defaults. Otherwise they get Apache Kafka's, so that a test's topics have the same
+	// replicas and the same min.insync.replicas under either implementation.
+	DefaultReplication bool
 	// Static configures Apache Kafka controllers as a static quorum (controller.quorum.voters, kraft.version 0), as a ZooKeeper migration requires.
 	Static bool
 	// Places lists the hosts of the controllers, then of the kvorum brokers, and finally of the Apache Kafka brokers. If it is nil, nodes use free ports

@@ -60,7 +60,7 @@ func TestMigrationFromSecuredKafka(t *testing.T) {
 	m.runWithKills()
 }
 
-// TestMigrationFromKvorum has a destination with dedicated controllers, whose default replication factor is 1.
+// TestMigrationFromKvorum has a destination with dedicated controllers.
 func TestMigrationFromKvorum(t *testing.T) {
 	testtier.Soak(t)
 	destination := deploy(t, "destination", cluster.FormatSixProcesses(t.Context(), t, cluster.Binary(t)), nil)

@@ -58,6 +58,11 @@ final class Layout {
         if (method.contains("ApiVersions")) {
             configs.put("kvorum.telemetry.enable", "false");
         }
+        // The tests expect Apache Kafka's replication defaults. With one broker, kvorum's defaults give the same topics.
+        if (isController(id) && test.numBrokers() > 1) {
+            configs.put("default.replication.factor", "1");
+            configs.put("min.insync.replicas", "1");
+        }
         addListeners(configs, id, withBroker);
         addQuorum(configs, id);
         configs.putAll(test.serverProperties());
