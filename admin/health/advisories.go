@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/metadatalog/replication"
 )
 
 const (
@@ -26,15 +27,22 @@ const (
 // quorum is down, because the recommended steps would fail.
 func (h *Report) checkDurability(ctx context.Context, c *conn.Cluster, details kadm.TopicDetails, minISR map[string]int) error {
 	h.checkStateTopics(details)
-	h.checkSingleReplicas(details)
+	for factor := 1; factor < safeReplicas; factor++ {
+		h.checkFewReplicas(details, factor)
+	}
 	var weak []string
-	for _, p := range partitionsWhere(details, func(p kadm.PartitionDetail) bool { return len(p.Replicas) >= safeReplicas && minISR[p.Topic] == 1 }) {
+	// With one replica in sync, as at the start of a raise of the replication factor, the recommended step would stop writes.
+	isWeak := func(p kadm.PartitionDetail) bool {
+		return len(p.Replicas) >= safeReplicas && len(p.ISR) > 1 && minISR[p.Topic] == 1
+	}
+	for _, p := range partitionsWhere(details, isWeak) {
 		weak = append(weak, p.Topic)
 	}
 	weak = slices.Compact(weak)
 	overridden := map[string]bool{}
 	err := rawconfigs.EachConfig(ctx, c, weak, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
-		overridden[topic] = config.Source == kmsg.ConfigSourceDynamicTopicConfig || config.Source == kmsg.ConfigSourceDynamicBrokerConfig
+		overridden[topic] = config.Source == kmsg.ConfigSourceDynamicTopicConfig || config.Source == kmsg.ConfigSourceDynamicBrokerConfig ||
+			replication.HasOwnMinISR(topic)
 	}, rawconfigs.MinISRKey)
 	if err != nil {
 		return err
@@ -44,33 +52,36 @@ func (h *Report) checkDurability(ctx context.Context, c *conn.Cluster, details k
 	return nil
 }
 
-// checkSingleReplicas warns about topics with one replica. checkStateTopics covers the coordinators' topics.
-func (h *Report) checkSingleReplicas(topics kadm.TopicDetails) {
-	if len(h.Brokers) < 2 {
+// checkFewReplicas warns about topics with a replication factor of 1 or 2 that the brokers could exceed. checkStateTopics covers the coordinators' topics.
+func (h *Report) checkFewReplicas(topics kadm.TopicDetails, factor int) {
+	if len(h.Brokers) <= factor {
 		return
 	}
 	var names, partitions []string
 	replicas := min(safeReplicas, len(h.Brokers))
 	for _, t := range topics.Sorted() {
-		single, maximum := []string{}, 0
+		few, maximum := []string{}, 0
 		for _, p := range t.Partitions.Sorted() {
-			if maximum = max(maximum, len(p.Replicas)); len(p.Replicas) == 1 {
-				single = append(single, topicpart.Name(p.Topic, p.Partition))
+			if maximum = max(maximum, len(p.Replicas)); len(p.Replicas) == factor {
+				few = append(few, topicpart.Name(p.Topic, p.Partition))
 			}
 		}
-		if len(single) > 0 && !isStateTopic(t.Topic) {
+		if len(few) > 0 && !isStateTopic(t.Topic) {
 			// The recommended step sets the replication factor of every partition, and must not lower any.
-			names, partitions, replicas = append(names, t.Topic), append(partitions, single...), max(replicas, maximum)
+			names, partitions, replicas = append(names, t.Topic), append(partitions, few...), max(replicas, maximum)
 		}
 	}
 	if len(names) == 0 {
 		return
 	}
 	f := Finding{
-		Of: OfPartitions, Problem: "replication factor 1", Partitions: partitions,
+		Of: OfPartitions, Problem: fmt.Sprint("replication factor ", factor), Partitions: partitions,
 		Meaning: "partitions of " + topicList(names) + " become unavailable if their broker stops, and lose their records if its disk fails",
-		Remedy:  "add replicas, and set default.replication.factor in server.properties for new topics",
+		Remedy:  "add replicas, and check default.replication.factor in server.properties for new topics",
 		Runbook: "docs/operate/reassignment.md#change-the-replication-factor",
+	}
+	if factor > 1 {
+		f.Meaning = "while one broker is down, partitions of " + topicList(names) + " either reject writes with acks=all or store them on one disk"
 	}
 	f.Advice = []advice.Advice{{Step: advice.Replicate, Topic: f.topicsArgument(names), Replicas: replicas}}
 	h.Warnings = append(h.Warnings, f)

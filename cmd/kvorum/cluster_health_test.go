@@ -48,8 +48,9 @@ func TestEachAdvisoryIsResolvedByItsCommands(t *testing.T) {
 	awaitHealth(t, broker, func(h *admin.Health) bool { return len(h.Brokers) == 4 && len(h.Warnings) == 0 })
 	done(t, "topic", "create", "orders", "--partitions", "2", "--replicas", "1", "-b", broker)
 	done(t, "topic", "create", "own", "--partitions", "1", "--replicas", "1", "-c", "min.insync.replicas=1", "-b", broker)
-	done(t, "partitions", "move", "orders-0=1", "orders-1=1", "own-0=1", "-b", broker)
-	for _, advisory := range []string{"no partitions on broker 2, 3, 4", "replication factor 1", "min.insync.replicas=1"} {
+	done(t, "topic", "create", "pair", "--partitions", "1", "--replicas", "2", "-b", broker)
+	done(t, "partitions", "move", "orders-0=1", "orders-1=1", "own-0=1", "pair-0=1,2", "-b", broker)
+	for _, advisory := range []string{"no partitions on broker 3, 4", "replication factor 1", "replication factor 2", "min.insync.replicas=1"} {
 		h := awaitHealth(t, broker, func(h *admin.Health) bool { return h.Healthy && findingNamed(h.Warnings, advisory) != nil })
 		for _, line := range recommendedCommands(findingNamed(h.Warnings, advisory).Remedy) {
 			done(t, line...)

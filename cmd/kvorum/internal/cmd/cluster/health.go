@@ -33,7 +33,7 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"Kafka nodes, this covers only the certificates presented to this command. kvorum nodes also report\n" +
 			"clock skew and outages of their external dependencies.\n\n" +
 			"While all brokers are running, it also warns, without affecting the exit status, about topics with\n" +
-			"replication factor 1 in a multi-broker cluster, min.insync.replicas=1 with three or more replicas,\n" +
+			"a replication factor below 3 that could be higher, min.insync.replicas=1 with three or more replicas,\n" +
 			"and brokers without partitions.\n\n" +
 			"Advisories follow the warnings and do not affect the exit status either. They show the balancer's\n" +
 			"plan in advise mode, a paused balancer, maintenance marks and decommissions in progress.\n\n" +
