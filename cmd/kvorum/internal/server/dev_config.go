@@ -34,9 +34,7 @@ func (f *devFlags) node() (*config.Node, error) {
 	}
 	properties, err := config.Parse("process.roles=broker,controller\nnode.id=1\n" + listeners + tiering + f.console() +
 		"controller.quorum.bootstrap.servers=" + f.controller() + "\ncontroller.listener.names=CONTROLLER\n" +
-		"offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n" +
-		"transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n" +
-		"share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n" +
+		"group.initial.rebalance.delay.ms=0\n" +
 		"log.dirs=" + filepath.ToSlash(filepath.Join(f.dir, "node-1")) + "\n")
 	if err != nil {
 		return nil, err

@@ -33,7 +33,6 @@ func (f *devFlags) tiering() (string, error) {
 	}
 	// The short intervals let a developer see segments move within seconds.
 	return "kvorum.remote.storage.url=" + config.EscapeValue(store.String()) + "\n" +
-		"rlmm.config.remote.log.metadata.topic.num.partitions=1\nrlmm.config.remote.log.metadata.topic.replication.factor=1\n" +
-		"rlmm.config.remote.log.metadata.topic.min.isr=1\n" +
+		"rlmm.config.remote.log.metadata.topic.num.partitions=1\n" +
 		"remote.log.manager.task.interval.ms=1000\nlog.retention.check.interval.ms=1000\nlog.initial.task.delay.ms=1000\n", nil
 }

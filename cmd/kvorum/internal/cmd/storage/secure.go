@@ -262,9 +262,7 @@ func (c *secureCluster) properties(n *secureNode) string {
 	if n.controller {
 		output.Fprintf(&text, secureRaft, n.listen(raftPort), c.list(raftPort, true, true))
 	}
-	if len(c.nodes) < 3 {
-		text.WriteString(singleReplicaDefaults)
-	} else {
+	if len(c.nodes) >= 3 {
 		text.WriteString(replicationDefaults)
 	}
 	return text.String()
@@ -307,20 +305,12 @@ kvorum.raft.tls.ca.file=raft-ca.pem
 
 // replicationDefaults goes into the file of every node. Brokers use the replication factor for auto-created topics. The active
 // controller uses it for CreateTopics, and stores min.insync.replicas as a cluster-level config when the cluster first starts.
+// Unlike the defaults, these values keep a topic from starting with fewer replicas while the brokers start for the first time.
 const replicationDefaults = `
 # New topics have replication factor 3, and acks=all writes need two in-sync replicas. After the first start,
 # change the minimum with: kvorum cluster config set min.insync.replicas=N
 default.replication.factor=3
 min.insync.replicas=2
-`
-
-const singleReplicaDefaults = `
-# With fewer than three brokers, the internal topics have replication factor 1.
-offsets.topic.replication.factor=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-share.coordinator.state.topic.replication.factor=1
-share.coordinator.state.topic.min.isr=1
 `
 
 // login returns the client properties with which the first user authenticates.
