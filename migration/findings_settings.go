@@ -80,7 +80,13 @@ func checkControllerPlugins(a *ClusterFacts) []Finding {
 func (a *ClusterFacts) ControllerBehavior() []Finding {
 	out := []Finding{{"behavior", Note, "kvorum controllers can fence a crashed or hung broker before its session expires, and can elect the kvorum broker " +
 		"with the most complete log if a partition has no in-sync or eligible replica left",
-		"to keep Apache Kafka's behavior, set kvorum.broker.fence.on.death=false, kvorum.broker.hang.timeout.ms=0 and unclean.recovery.manager.enabled=false"}}
+		"to keep Apache Kafka's behavior, set kvorum.broker.fence.on.death=false, kvorum.broker.hang.timeout.ms=0 and unclean.recovery.manager.enabled=false"},
+		{"default-replication", Note, "with kvorum controllers, a new topic gets replication factor 3 and min.insync.replicas=2 unless a config or the " +
+			"request specifies otherwise. With fewer than three brokers, it gets one replica per broker and grows as brokers join. Existing topics keep their values",
+			"to keep Apache Kafka's defaults, set default.replication.factor=1 and min.insync.replicas=1 on the controllers"},
+		{"default-durability", Note, "kvorum brokers flush records to disk before they acknowledge them, unless a flush config is set. A new kvorum node " +
+			"fails to start without log.dirs, which has no default in /tmp",
+			"set log.dirs on every node; to keep Apache Kafka's flushing, set kvorum.log.flush.before.ack=false on the brokers"}}
 	if slices.ContainsFunc(a.Brokers, func(b BrokerFacts) bool { return b.config("log.message.format.version") != "" }) { // Kafka 4 lacks this config.
 		out = append(out, Finding{"behavior", Note, "kvorum controllers validate new topic configs as Kafka 4 does: they reject a segment.bytes below 1 MiB, " +
 			"message.format.version, message.downconversion.enable and message.timestamp.difference.max.ms. Existing values are retained, but kvorum " +
@@ -94,6 +100,9 @@ var equivalentDefaults = []string{
 	protocolMap, "broker.id", "group.consumer.assignors", "remote.log.manager.copier.thread.pool.size", "remote.log.manager.expiration.thread.pool.size",
 }
 
+// explainedDefaults lists the configs whose defaults have their own notes in ControllerBehavior.
+var explainedDefaults = []string{"default.replication.factor", "offsets.topic.replication.factor", "log.flush.interval.messages"}
+
 // checkDefaults reports the configs that no file mentions, but whose values change when a broker switches to kvorum.
 func checkDefaults(a *ClusterFacts) []Finding {
 	changes := map[string]bool{}
@@ -106,7 +115,7 @@ func checkDefaults(a *ClusterFacts) []Finding {
 			if static || dynamic || !known || value == "" || k.Default.Text == "" || k.Effect == config.Ignored || slices.Contains(equivalentDefaults, key) {
 				continue
 			}
-			if !config.SameValue(config.ScopeNode, key, value, k.Default.Text) {
+			if !config.SameValue(config.ScopeNode, key, value, k.Default.Text) && !slices.Contains(explainedDefaults, key) {
 				changes[fmt.Sprintf("%s from %s to %s", key, value, k.Default.Text)] = true
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"kvorum/config"
@@ -66,6 +67,15 @@ func TestSettingsFindings(t *testing.T) {
 		}
 		if reported() {
 			t.Errorf("the %s finding remains after following the advice", c.check)
+		}
+	}
+}
+
+func TestPlanNamesTheNewDefaults(t *testing.T) {
+	findings := NewPlan(withSettings(facts(t, loadTree(t, "before")))).Findings
+	for _, want := range []string{"replication factor 3", "min.insync.replicas=2", "flush records to disk before they acknowledge", "without log.dirs"} {
+		if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Severity == Note && strings.Contains(f.Text, want) }) {
+			t.Errorf("no note contains %q: %+v", want, findings)
 		}
 	}
 }

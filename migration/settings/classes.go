@@ -36,8 +36,14 @@ type setting struct {
 	in Migration
 	// fallback lists the configs that supply the value, in order of precedence, such as log.retention.ms and log.retention.hours.
 	fallback []config.Fallback
-	// defaultText is the value on a kvorum node that sets none of these configs.
+	// defaultText is the value on a kvorum node that sets none of these configs, or the value in changedDefaults.
 	defaultText string
+}
+
+// changedDefaults holds Apache Kafka's defaults for the configs whose absence means something safer in kvorum. Nodes of both kinds that do not set such a
+// config count as having this value, so a plan carries over only an explicit value, and kvorum's default applies otherwise.
+var changedDefaults = map[string]string{
+	"default.replication.factor": "1", "min.insync.replicas": "1", "log.flush.interval.messages": "9223372036854775807",
 }
 
 // inherited holds the settings by the name of their first config.
@@ -75,6 +81,11 @@ func inheritedSettings() map[string]setting {
 			value, _ := config.Layers{}.Topic(nil, k.Name)
 			all[k.Fallback[0].Name] = setting{FromZooKeeper | FromKRaft, k.Fallback, value.String()}
 		}
+	}
+	for name, text := range changedDefaults {
+		s := all[name]
+		s.defaultText = text
+		all[name] = s
 	}
 	return all
 }

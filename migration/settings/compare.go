@@ -103,7 +103,7 @@ func (s Source) Lines(placeholder string) (lines []string) {
 		case len(all) == 0 || unsupported(name, all[0].Value) != nil:
 		case all[0].Withheld:
 			lines = append(lines, name+"="+placeholder)
-		case all[0].Text != inherited[name].defaultText:
+		case all[0].Text != inherited[name].defaultText || all[0].Set && changedDefaults[name] != "":
 			lines = append(lines, line(name, all[0].Value))
 		}
 	}

@@ -52,6 +52,14 @@ const (
 	standard       = authorizer + "=" + config.StandardAuthorizer
 )
 
+func TestLinesKeepAnExplicitValueThatEqualsApacheKafkasDefault(t *testing.T) {
+	static := map[string]string{"default.replication.factor": "1", "min.insync.replicas": "1"}
+	source := Source{FromKRaft, []Node{NewNode(1, config.Layers{Static: static}.DescribeBroker())}}
+	if got := strings.Join(source.Lines(""), " "); got != "default.replication.factor=1 min.insync.replicas=1" {
+		t.Errorf("got the lines %q", got)
+	}
+}
+
 // TestLinesReproduceTheSource checks that a controller starts with the lines, and that it passes the comparison only if it has all of them.
 func TestLinesReproduceTheSource(t *testing.T) {
 	for _, c := range []struct {
@@ -60,6 +68,8 @@ func TestLinesReproduceTheSource(t *testing.T) {
 	}{
 		{FromZooKeeper, "num.partitions=1 num.io.threads=3 broker.session.timeout.ms=20000 super.users=User:a", ""},
 		{FromZooKeeper, "delete.topic.enable=FALSE default.replication.factor=3", "default.replication.factor=3 delete.topic.enable=false"},
+		{FromZooKeeper, "default:default.replication.factor=1 default:log.flush.interval.messages=9223372036854775807", ""},
+		{FromKRaft, "default.replication.factor=2 default:min.insync.replicas=1", "default.replication.factor=2"},
 		{FromZooKeeper, "min.insync.replicas=3 broker:min.insync.replicas=2", "min.insync.replicas=2"},
 		{FromZooKeeper, "log.retention.hours=1 cluster:log.retention.ms=5", "log.retention.ms=3600000"},
 		{FromZooKeeper, "log.retention.hours=-1 log.cleanup.policy=compact,delete", "log.cleanup.policy=compact,delete log.retention.ms=-1"},

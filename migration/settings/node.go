@@ -128,6 +128,12 @@ func normalize(name, text string) string {
 
 // translate replaces the configs of Apache Kafka 3 with their successors, and removes the configs that have no effect on the node.
 func translate(reported map[string]Value) {
+	for name, text := range changedDefaults {
+		if v, ok := reported[name]; ok && !v.Set {
+			v.Text = text
+			reported[name] = v
+		}
+	}
 	if old := reported["delegation.token.master.key"]; old.Set && !reported[tokenSecret].Set {
 		reported[tokenSecret] = old
 	}
