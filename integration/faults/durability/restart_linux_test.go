@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -74,10 +75,14 @@ func TestARemountLeavesOnlyFlushedReplicasEligible(t *testing.T) {
 	if !disk.InMountNamespace(t) {
 		return
 	}
-	o := newOperator(t, cluster.FormatSixProcesses(t.Context(), t, cluster.Binary(t)))
+	o := newOperator(t, cluster.FormatSixProcesses(t.Context(), t, cluster.PlantedBinary(t)))
 	victim, intact, behind := o.Brokers[0], o.Brokers[1], o.Brokers[2]
-	image := disk.MountImage(t, victim.DataDir())
-	victim.Wrap = inOwnMountNamespace
+	mount := func() (journal string) { // The simulated boot ID changes only if a journal is used again after a loss.
+		journal = t.TempDir()
+		victim.Wrap = slices.Concat(inOwnMountNamespace, []string{"env", "KVORUM_POWERLOSS=" + journal})
+		return journal
+	}
+	journal := mount()
 	o.Start(o.ctx)
 	o.Must(o.ctx, "kvorum topic create flushed --partitions 1")
 	o.Must(o.ctx, "kvorum topic create lazy --partitions 1 -c kvorum.flush.before.ack=false")
@@ -87,7 +92,9 @@ func TestARemountLeavesOnlyFlushedReplicasEligible(t *testing.T) {
 		o.produce("lazy", 500)
 	}
 	cluster.Kill(intact, victim)
-	image.LosePower()
+	_, err := powerloss.Lose(journal, rand.New(rand.NewPCG(1, 0)))
+	o.NoError(err)
+	mount()
 
 	victim.Start(t)
 	o.Eventually("the flushed replica leads", func(ctx context.Context) error {

@@ -27,8 +27,7 @@ func replayCommand() *cobra.Command {
 			"The command makes two changes:\n" +
 			"  - It restores the partition.metadata files that new partitions can lose in a power loss, and\n" +
 			"    removes an empty one if the topic ID is unknown. METADATA FILES is the number of these files.\n" +
-			"  - It writes the records in the write-ahead log to their segments, and removes the write-ahead log.\n" +
-			"    Only topics with flush.messages=1 use the write-ahead log.\n\n" +
+			"  - It writes the records in the write-ahead log to their segments, and removes the write-ahead log.\n\n" +
 			"Stop the broker first, and run the command for each directory in log.dirs. It is safe to interrupt\n" +
 			"the command and run it again.\n\n" +
 			"If the write-ahead log is corrupt, the command changes nothing and fails. --skip-corrupt then\n" +
