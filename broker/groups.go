@@ -52,7 +52,7 @@ func (l stateLog) HighWatermark() (kafka.Offset, error) {
 func (l stateLog) Append(records []byte, o logcore.AppendOptions) (kafka.Offset, error) {
 	done, err := l.partition.Append(records, replica.AppendOptions{
 		AppendOptions: storage.AppendOptions{
-			Origin: producer.Coordinator, NowMs: o.NowMs, TransactionVersion: o.TransactionVersion, Guard: o.Guard,
+			Origin: producer.Coordinator, NowMs: o.NowMs, TransactionVersion: o.TransactionVersion, Guard: o.Guard, Ends: o.Ends,
 		},
 		Acks: -1, LeaderEpoch: l.epoch,
 	})

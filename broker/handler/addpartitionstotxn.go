@@ -31,7 +31,7 @@ func (h *Handlers) addPartitionsToTxn(ctx context.Context, c *call, req *kmsg.Ad
 		t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic.Topic, Partitions: topic.Partitions})
 	}
 	defer c.beginWait()()
-	codes := h.addPartitions(ctx, c, req.Version, &t)
+	codes := h.addPartitions(ctx, c, req.Version, &t, nil)
 	for _, topic := range req.Topics {
 		out := kmsg.AddPartitionsToTxnResponseTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
@@ -59,7 +59,7 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 		g.Go(func() error {
 			t, out := &req.Transactions[i], &res.Transactions[i]
 			out.TransactionalID = t.TransactionalID
-			codes := h.addPartitions(ctx, c, req.Version, t)
+			codes := h.addPartitions(ctx, c, req.Version, t, &out.UnknownTags)
 			for _, topic := range t.Topics {
 				to := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: topic.Topic}
 				for _, p := range topic.Partitions {
@@ -76,8 +76,9 @@ func (h *Handlers) joinTransactions(ctx context.Context, c *call, req *kmsg.AddP
 }
 
 // addPartitions adds partitions to one transaction, or verifies them, and returns an error code for each partition. A broker has already authorized
-// the partitions that it sends, so for such requests addPartitions does not modify c and can run concurrently.
-func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) []errcode.Code {
+// the partitions that it sends, so for such requests addPartitions does not modify c and can run concurrently. tags receives the tagged fields
+// of the response to a verification.
+func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction, tags *kmsg.Tags) []errcode.Code {
 	client := version < 4
 	q := txncore.Add{
 		TransactionalID: t.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(t.ProducerID), Epoch: t.ProducerEpoch}, MayHold: true, Brief: !client,
@@ -100,16 +101,40 @@ func (h *Handlers) addPartitions(ctx context.Context, c *call, version int16, t 
 			codes[i], failed = code, true
 		}
 	}
+	reports, badReports := txncore.ReadReports(&t.UnknownTags)
+	starts, badStarts := txncore.ReadStarts(&t.UnknownTags)
 	switch {
 	case failed || len(codes) == 0:
 		return codes
-	case q.TransactionalID == "":
+	case q.TransactionalID == "", badReports != nil, badStarts != nil:
 		return all(errcode.InvalidRequest)
+	case t.VerifyOnly && reports != nil:
+		return h.findOutcomes(ctx, q, reports, tags)
 	case t.VerifyOnly:
+		q.Starts = starts
 		return h.cfg.Transactions.VerifyPartitions(ctx, q)
 	default:
 		return all(fencedSince(2, version, h.cfg.Transactions.AddPartitions(ctx, q)))
 	}
+}
+
+// findOutcomes verifies partitions whose leader has reported an open transaction in each, and adds the known outcomes to the response.
+func (h *Handlers) findOutcomes(ctx context.Context, add txncore.Add, reports map[kafka.TopicPartition]txncore.Report, tags *kmsg.Tags) []errcode.Code {
+	q := txncore.Inquiry{TransactionalID: add.TransactionalID, Producer: add.Producer}
+	for _, p := range add.Partitions {
+		r, reported := reports[p]
+		if !reported {
+			return slices.Repeat([]errcode.Code{errcode.InvalidRequest}, len(add.Partitions))
+		}
+		q.Reports = append(q.Reports, r)
+	}
+	codes := make([]errcode.Code, len(q.Reports))
+	for i, finding := range h.cfg.Transactions.Find(ctx, q) {
+		codes[i] = finding.Code
+		q.Reports[i].Outcome = finding.Outcome
+	}
+	txncore.SetReports(tags, q.Reports)
+	return codes
 }
 
 // addable returns the reason why a partition cannot be added to a transaction, or NONE if it can.

@@ -366,7 +366,7 @@ type endingGroups struct {
 	code     errcode.Code
 }
 
-func (g *endingGroups) EndTransaction(context.Context, kafka.PartitionID, batch.EndTxn, int16) error {
+func (g *endingGroups) EndTransaction(context.Context, kafka.PartitionID, batch.EndTxn, int16, *producer.Transaction) error {
 	select {
 	case g.together <- struct{}{}:
 	case <-g.together:

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/rebalancelog"
@@ -31,7 +32,7 @@ type Groups interface {
 	ConsumerGroupHeartbeat(context.Context, groupcore.Client, *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse
 	ConsumerGroupDescribe(context.Context, *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse
 	// EndTransaction writes the marker that ends a producer's transaction to a partition of __consumer_offsets. It returns protocol errors.
-	EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error
+	EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16, ends *producer.Transaction) error
 }
 
 // client returns the sender's client ID and host, in the form that groups store for their members.

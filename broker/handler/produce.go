@@ -33,7 +33,7 @@ func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, err
 	p := produceOp{call: c, req: req, res: req.ResponseKind().(*kmsg.ProduceResponse), produceLists: produceListPool.Get().(*produceLists)}
 	defer p.release()
 	p.collect()
-	p.join(ctx)
+	p.join(ctx, h)
 	start := h.cfg.Clock.Now()
 	p.results = h.cfg.Replicas.Produce(ctx, p.options(start), p.in, p.results)
 	if len(p.results) > 0 {

@@ -25,10 +25,10 @@ func (p *produceOp) beginning(v batch.View) producer.GuardRequest {
 	return b
 }
 
-// join obtains the verification guards for the transactional batches. A partition in which the transaction is already open needs no verification. All
+// join obtains the verification guards for the transactional batches. A batch that continues an open transaction needs no verification. All
 // other partitions are sent to the coordinator in one request (ReplicaManager.handleProduceAppend). Batches that the coordinator rejects are not
 // appended.
-func (p *produceOp) join(ctx context.Context) {
+func (p *produceOp) join(ctx context.Context, h *Handlers) {
 	if len(p.joining) == 0 {
 		return
 	}
@@ -37,6 +37,7 @@ func (p *produceOp) join(ctx context.Context) {
 		TransactionalID: *p.req.TransactionID, Producer: txncore.Producer{ID: first.Producer, Epoch: first.Epoch}, Version: first.Version,
 	}
 	var pending []int
+	var writes []guardedWrite
 	for _, j := range p.joining {
 		if j.first.Producer != first.Producer || j.first.Epoch != first.Epoch {
 			p.rejectAll(errcode.InvalidProducerIDMapping)
@@ -45,7 +46,7 @@ func (p *produceOp) join(ctx context.Context) {
 		in := &p.in[j.at]
 		in.Guard, in.Refusal = p.cfg.Replicas.Guard(in.TopicPartition, in.TopicID, j.first)
 		if in.Refusal == nil && in.Guard != kafka.OpenTransaction {
-			add.Partitions = append(add.Partitions, in.TopicPartition)
+			writes = append(writes, guardedWrite{TopicPartition: in.TopicPartition})
 			pending = append(pending, j.at)
 		}
 	}
@@ -53,8 +54,9 @@ func (p *produceOp) join(ctx context.Context) {
 		return
 	}
 	defer p.beginWait()()
-	for i, code := range p.cfg.Transactions.Join(ctx, add) {
-		p.in[pending[i]].Refusal = produceJoinError(p.req.Version, code).Err()
+	h.joinTransaction(ctx, add, writes)
+	for i, w := range writes {
+		p.in[pending[i]].Refusal = produceJoinError(p.req.Version, w.code).Err()
 	}
 }
 

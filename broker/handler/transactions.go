@@ -21,6 +21,9 @@ type Transactions interface {
 	// Join verifies with a transaction's coordinator that partitions led by this broker belong to the transaction. With transaction version 2, it adds
 	// them instead.
 	Join(context.Context, txncore.Add) []errcode.Code
+	// Inquire asks a transaction's coordinator about open transactions in partitions that this broker leads. Find responds to such a request.
+	Inquire(context.Context, txncore.Inquiry) []txncore.Finding
+	Find(context.Context, txncore.Inquiry) []txncore.Finding
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
 	Resolve(context.Context, kafka.PartitionID, txncore.Resolve) errcode.Code
 	// SupportedByAll reports whether all of the given brokers support transactions.

@@ -55,6 +55,14 @@ func (t *transactions) VerifyPartitions(_ context.Context, q txncore.Add) []errc
 	return slices.Repeat([]errcode.Code{t.receive(q)}, len(q.Partitions))
 }
 
+func (t *transactions) Inquire(ctx context.Context, q txncore.Inquiry) []txncore.Finding {
+	return t.Find(ctx, q)
+}
+
+func (t *transactions) Find(_ context.Context, q txncore.Inquiry) []txncore.Finding {
+	return slices.Repeat([]txncore.Finding{{Code: t.receive(q)}}, len(q.Reports))
+}
+
 func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txncore.Resolve) errcode.Code {
 	return t.receive(q)
 }
@@ -96,6 +104,7 @@ func TestProduceInTransactions(t *testing.T) {
 	w := newFixture(t)
 	w.publish(topic("a"), partition("a", 0, self), partition("a", 1, self), topic("far"), partition("far", 0, other))
 	id := "x"
+	var ends [2]kafka.Offset
 	for version, protocol := range map[int16]int16{9: 0, 11: 0, 12: 2, 13: 2} {
 		producer := kafka.ProducerID(version)
 		req := produceTo("a", 0, inTransaction(producer, 0))
@@ -110,6 +119,16 @@ func TestProduceInTransactions(t *testing.T) {
 		}
 		want := txncore.Add{TransactionalID: "x", Producer: txncore.Producer{ID: producer}, Version: protocol,
 			Partitions: []kafka.TopicPartition{{Topic: "a"}, {Topic: "a", Partition: 1}}}
+		if protocol < 2 {
+			want.Starts = txncore.Starts{}
+			for _, tp := range want.Partitions {
+				start := txncore.Report{TopicPartition: tp, TopicID: topicID("a")}
+				start.Epoch, start.First = -1, ends[tp.Partition]
+				want.Starts[tp] = start
+			}
+		}
+		ends[0] += 2
+		ends[1]++
 		if requested := w.transactions.takeRequests(); fmt.Sprint(requested) != fmt.Sprint([]any{want}) {
 			t.Errorf("v%d: got coordinator requests %+v, want %+v", version, requested, want)
 		}

@@ -103,8 +103,8 @@ func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.Txn
 	return codes
 }
 
-// guardOffsets returns the verification guard that is required to append the offsets to the group's partition. It contacts the transaction
-// coordinator unless the transaction is already open in that partition.
+// guardOffsets returns the verification guard that is required to append the offsets to the group's partition. Offsets have no sequence numbers that
+// could show that they continue an open transaction, so it always contacts the transaction coordinator.
 func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (kafka.Guard, errcode.Code) {
 	p, ok := c.offsetsPartition(ctx, q.Group)
 	if !ok {
@@ -112,7 +112,6 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 	}
 	join := txncore.Add{
 		TransactionalID: q.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch},
-		Partitions: []kafka.TopicPartition{p},
 	}
 	if q.Version >= 5 {
 		join.Version = 2
@@ -125,10 +124,12 @@ func (h *Handlers) guardOffsets(ctx context.Context, c *call, q *kmsg.TxnOffsetC
 		return 0, errcode.NotCoordinator
 	case code == errcode.NotEnoughReplicas:
 		return 0, errcode.CoordinatorNotAvailable
-	case code != errcode.None || guard == kafka.OpenTransaction:
-		return guard, code
+	case code != errcode.None:
+		return 0, code
 	}
-	return guard, offsetsJoinError(q.Version, h.cfg.Transactions.Join(ctx, join)[0])
+	writes := []guardedWrite{{TopicPartition: p}}
+	h.joinTransaction(ctx, join, writes)
+	return guard, offsetsJoinError(q.Version, writes[0].code)
 }
 
 // offsetsJoinError translates a coordinator error to a code that the sender of a TxnOffsetCommit understands. Older clients get

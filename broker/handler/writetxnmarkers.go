@@ -34,7 +34,7 @@ var coordinatorClientID = regexp.MustCompile(`^broker-\d+-(transactions|txn-mark
 //
 // It ends transactions in partitions that this broker leads, regardless of which broker coordinates them. It appends the marker to each partition as
 // a control batch and responds once the batch is committed. The marker also commits or discards the group offsets in the transaction. v2 adds the
-// transaction protocol version.
+// transaction protocol version. A kvorum coordinator sets a tagged field, and may then be asked to confirm the transaction that its marker would end.
 //
 // Transactions never write records to __transaction_state. A marker for a partition of that topic instead specifies the outcome of a transaction
 // whose state the partition has lost.
@@ -52,16 +52,7 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Respo
 	res := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	res.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
 	for i := range req.Markers {
-		m, out := &req.Markers[i], &res.Markers[i]
-		out.ProducerID, out.Topics = m.ProducerID, make([]kmsg.WriteTxnMarkersResponseMarkerTopic, len(m.Topics))
-		for j := range m.Topics {
-			t := &out.Topics[j]
-			t.Topic, t.Partitions = m.Topics[j].Topic, make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(m.Topics[j].Partitions))
-			for k, id := range m.Topics[j].Partitions {
-				t.Partitions[k].Partition = id
-				writer.write(m, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(id)}, &t.Partitions[k].ErrorCode)
-			}
-		}
+		writer.writeAll(&req.Markers[i], &res.Markers[i])
 	}
 	writer.wait()
 	return listener.Reply(res), nil
@@ -85,14 +76,66 @@ type markerWait struct {
 	code      *int16
 }
 
-// write appends one marker. code holds the result after wait returns.
-func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPartition, code *int16) {
-	end := batch.EndTxn{
-		ProducerID: kafka.ProducerID(m.ProducerID), ProducerEpoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
+// writeAll appends a marker to each of its partitions. out holds the results after wait returns.
+func (w *markers) writeAll(m *kmsg.WriteTxnMarkersRequestMarker, out *kmsg.WriteTxnMarkersResponseMarker) {
+	confirmed, badReports := txncore.ReadReports(&m.UnknownTags)
+	starts, badStarts := txncore.ReadStarts(&m.UnknownTags)
+	var reports []txncore.Report
+	out.ProducerID, out.Topics = m.ProducerID, make([]kmsg.WriteTxnMarkersResponseMarkerTopic, len(m.Topics))
+	for j := range m.Topics {
+		t := &out.Topics[j]
+		t.Topic, t.Partitions = m.Topics[j].Topic, make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(m.Topics[j].Partitions))
+		for k, id := range m.Topics[j].Partitions {
+			t.Partitions[k].Partition = id
+			tp, code := kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(id)}, &t.Partitions[k].ErrorCode
+			switch {
+			case badReports != nil, badStarts != nil:
+				*code = int16(errcode.InvalidRequest)
+			case confirmed == nil: // The sender cannot confirm: it is an operator, Apache Kafka or release 0.10.0.
+				w.write(m, tp, m.Committed, nil, code)
+			default:
+				reports = append(reports, w.writeConfirmed(m, tp, confirmed[tp], starts[tp], code)...)
+			}
+		}
 	}
+	if confirmed != nil {
+		txncore.SetReports(&out.UnknownTags, reports)
+	}
+}
+
+// writeConfirmed appends a marker if the transaction that it would end is known to be the right one. It returns the report for the coordinator, if
+// there is such a transaction.
+func (w *markers) writeConfirmed(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPartition, confirmed, start txncore.Report, code *int16) []txncore.Report {
+	found, err := w.findTransaction(tp, kafka.ProducerID(m.ProducerID))
+	if err != nil {
+		*code = w.errorCode(err)
+		return nil
+	}
+	outcome := txncore.Marker{Epoch: m.ProducerEpoch, Version: int16(m.TransactionVersion), Commit: m.Committed}.Admit(found, confirmed)
+	if outcome == txncore.Undecided {
+		*code = int16(errcode.ConcurrentTransactions)
+		p, err := w.cfg.Replicas.Lookup(tp)
+		if err == nil && start.TopicID == found.TopicID && p.Log().Producers().FollowsAnother(kafka.ProducerID(m.ProducerID), start.Transaction, found.Transaction) {
+			found.Outcome = txncore.Aborted
+		}
+		return []txncore.Report{found}
+	}
+	w.write(m, tp, outcome == txncore.Committed, &found.Transaction, code)
+	if !found.Open() {
+		return nil
+	}
+	if found.Transaction == confirmed.Transaction {
+		found.Outcome = outcome
+	}
+	return []txncore.Report{found}
+}
+
+// write appends one marker, which may end only the given transaction unless that is nil. code holds the result after wait returns.
+func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPartition, commit bool, ends *producer.Transaction, code *int16) {
+	end := batch.EndTxn{ProducerID: kafka.ProducerID(m.ProducerID), ProducerEpoch: m.ProducerEpoch, Commit: commit, CoordinatorEpoch: m.CoordinatorEpoch}
 	if tp.Topic == group.Topic {
 		w.offsets.Go(func() error {
-			*code = w.errorCode(w.cfg.Groups.EndTransaction(w.ctx, tp.Partition, end, int16(m.TransactionVersion)))
+			*code = w.errorCode(w.cfg.Groups.EndTransaction(w.ctx, tp.Partition, end, int16(m.TransactionVersion), ends))
 			return nil
 		})
 		return
@@ -102,7 +145,7 @@ func (w *markers) write(m *kmsg.WriteTxnMarkersRequestMarker, tp kafka.TopicPart
 		*code = w.errorCode(w.cfg.Transactions.Resolve(w.ctx, tp.Partition, txncore.Resolve{Producer: producer, Commit: end.Commit}).Err())
 		return
 	}
-	wait, err := w.append(tp, end, int16(m.TransactionVersion))
+	wait, err := w.append(tp, end, int16(m.TransactionVersion), ends)
 	if err != nil {
 		*code = w.errorCode(err)
 		return
@@ -126,7 +169,7 @@ func (w *markers) errorCode(err error) int16 {
 	return int16(code)
 }
 
-func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int16) (markerWait, error) {
+func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int16, ends *producer.Transaction) (markerWait, error) {
 	p, err := w.cfg.Replicas.Lookup(tp)
 	if err != nil {
 		return markerWait{}, err
@@ -134,7 +177,7 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 	epoch, _ := p.LeaderEpoch()
 	nowMs := w.cfg.Clock.Now().UnixMilli()
 	marker, options := batch.AppendEndTxn(nil, 0, epoch, nowMs, end), replica.AppendOptions{
-		AppendOptions: storage.AppendOptions{Origin: producer.Coordinator, NowMs: nowMs, TransactionVersion: version},
+		AppendOptions: storage.AppendOptions{Origin: producer.Coordinator, NowMs: nowMs, TransactionVersion: version, Ends: ends},
 		Acks:          -1, LeaderEpoch: epoch, FlushLater: true,
 	}
 	done, err := p.Append(marker, options)

@@ -22,8 +22,8 @@ func TestGuardedProduce(t *testing.T) {
 		in := ProducePartition{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0), Guard: g}
 		return errcode.CodeOf(w.ps.Produce(context.Background(), ProduceOptions{Acks: 1, NowMs: 1000}, []ProducePartition{in}, nil)[0].Err)
 	}
-	guard := func() kafka.Guard {
-		g, err := w.ps.Guard(tp("orders", 0), topicID("orders"), producer.GuardRequest{Producer: 7})
+	guard := func(sequence int32) kafka.Guard {
+		g, err := w.ps.Guard(tp("orders", 0), topicID("orders"), producer.GuardRequest{Producer: 7, Sequence: sequence})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -32,10 +32,10 @@ func TestGuardedProduce(t *testing.T) {
 	if code := produce(kafka.OpenTransaction, 0); code != errcode.InvalidTxnState {
 		t.Errorf("before the transaction is open: %v", code)
 	}
-	if code := produce(guard(), 0); code != errcode.None {
+	if code := produce(guard(0), 0); code != errcode.None {
 		t.Errorf("with the guard: %v", code)
 	}
-	if g := guard(); g != kafka.OpenTransaction || produce(g, 1) != errcode.None {
+	if g := guard(1); g != kafka.OpenTransaction || produce(g, 1) != errcode.None {
 		t.Errorf("cannot continue the transaction with guard %d", g)
 	}
 	w.end("orders", 7, true)

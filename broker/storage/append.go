@@ -20,6 +20,8 @@ type AppendOptions struct {
 	TransactionVersion int16
 	// Guard is the verification guard that Producers.Guard returned for a transactional batch. With 0, the batch may open a transaction without verification.
 	Guard kafka.Guard
+	// Ends is the only transaction that a marker may end (Producers.Transaction). With nil, the marker ends whichever transaction is open.
+	Ends *producer.Transaction
 }
 
 // Appended is the result of an append.

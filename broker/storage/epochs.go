@@ -40,6 +40,14 @@ func (e *LeaderEpochs) Latest() kafka.LeaderEpoch {
 	return latest.Epoch
 }
 
+// latestStart returns the offset at which the latest epoch starts.
+func (e *LeaderEpochs) latestStart() kafka.Offset {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	latest, _ := e.starts.Latest()
+	return latest.Start
+}
+
 // At returns the leader epoch of the record at an offset, or NoEpoch if it is unknown.
 func (e *LeaderEpochs) At(at kafka.Offset) kafka.LeaderEpoch {
 	e.mu.Lock()

@@ -78,16 +78,38 @@ func (p *Producers) inherit(old *Log) {
 	p.state.RestoreBatches(history)
 }
 
-// Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the producer's
-// transaction is already open in this log. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
+// Guard returns the verification guard with which a transactional batch must be appended. It returns kafka.OpenTransaction if the batch
+// continues an open transaction. Any other guard may be used once the transaction coordinator has confirmed, after Guard returned, that the
 // partition is part of the transaction. INVALID_PRODUCER_EPOCH means that the producer was fenced.
 func (p *Producers) Guard(b producer.GuardRequest, nowMs int64) (kafka.Guard, error) {
+	b.EpochStart = p.log.epochs.latestStart()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.Check(); err != nil {
 		return 0, err
 	}
 	return p.state.Guard(b, nowMs)
+}
+
+// Transaction returns the transaction that a producer's next marker would end.
+func (p *Producers) Transaction(id kafka.ProducerID) producer.Transaction {
+	p.mu.Lock()
+	t := p.state.Transaction(id)
+	p.mu.Unlock()
+	if t.Open() {
+		t.LeaderEpoch = p.log.epochs.At(t.First)
+	} else {
+		t.LeaderEpoch = p.log.epochs.Latest()
+	}
+	return t
+}
+
+// CoordinatorEpoch returns the lowest coordinator epoch that a producer's next marker may have.
+func (p *Producers) CoordinatorEpoch(id kafka.ProducerID) int32 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	e, _ := p.state.Get(id)
+	return max(e.CoordinatorEpoch, 0)
 }
 
 // needsSnapshot reports whether the state has producers, or is unknown.
@@ -103,6 +125,7 @@ func (p *Producers) validate(records []byte, o AppendOptions) (earlier producer.
 	defer p.mu.Unlock()
 	p.state.Begin(o.Origin)
 	p.state.SetGuard(o.Guard)
+	p.state.SetEnds(o.Ends)
 	for rest := records; len(rest) > 0; {
 		v, after, err := batch.Next(rest)
 		if err != nil {

@@ -20,6 +20,7 @@ var Events = []string{
 	"offset fetched", "assigned to a member of application", "assigned to a member of consumers", "subscriber left",
 	"zombie coordinator appended", "zombie coordinator returned an offset", "aborted records hidden", "acknowledged", "committed records read",
 	"producer epochs exhausted", "late marker rejected", "late marker of a fenced coordinator", "marker without a leader",
+	"late marker not confirmed", "open transaction verified",
 	"transactional offset fetched", "partition of a transaction verified", "producer fenced", "transaction aborted", "transaction committed",
 	"transaction coordinator elected", "transactional producer initialized", "active controller", "all lost power",
 	"append rejected by the state machine", "broker killed", "broker lost power", "broker paused", "clock jumped",

@@ -50,6 +50,7 @@ var focus = map[planted.Bug][]fault.Kind{
 	planted.ServeDivergedPeer:           {fault.KillControllers, fault.KillBroker, fault.SlowDown},
 	planted.MarkerWithoutEpoch:          {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
 	planted.DelayedEndTxn:               {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
+	planted.SkipMarkerConfirmation:      {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
 	planted.AnyCoordinatorEpoch:         {fault.ElectPreferred, fault.LosePower, fault.SlowDown, fault.SlowDown},
 	planted.ShowOpenTransactions:        {fault.KillBroker, fault.PauseBroker, fault.SlowDown},
 	planted.ForgetNextOfProducer:        {fault.KillBroker, fault.PauseBroker, fault.Isolate, fault.ElectPreferred},
@@ -170,7 +171,7 @@ var groupBugs = []planted.Bug{planted.RespondBeforeCommit, planted.AnyHighWaterm
 	planted.LeakRejectedProducer}
 
 // transactionBugs lists the bugs that need a plan with transactions.
-var transactionBugs = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.AnyCoordinatorEpoch,
+var transactionBugs = []planted.Bug{planted.MarkerWithoutEpoch, planted.DelayedEndTxn, planted.SkipMarkerConfirmation, planted.AnyCoordinatorEpoch,
 	planted.ShowOpenTransactions, planted.ForgetAborted, planted.ForgetNextOfProducer,
 	planted.ForgetLeaderless, planted.ForgetGroups, planted.ForgetDecisions, planted.RejectRepeatedMarkers, planted.MarkBeforeCommit,
 	planted.BumpEpochTwice, planted.CheckProducerFirst, planted.ConfuseLateCommit, planted.AbortWithoutFencing, planted.VerifyNothing, planted.KeepGuards,
@@ -183,8 +184,8 @@ var shareBugs = []planted.Bug{planted.AnyShareLeader, planted.AnyShareState, pla
 // rare maps each bug that few seeds find to a seed that does. The search starts at that seed, which saves several
 // minutes. An outdated entry only makes the search longer.
 var rare = map[planted.Bug]uint64{
-	planted.ForgetNextOfProducer: 240, planted.ForgetLeaderless: 141, planted.ForgetDeferredElections: 59, planted.IgnorePartitionEpoch: 155,
-	planted.UnprovenCoordinator: 38, planted.KeepGuards: 83,
+	planted.ForgetNextOfProducer: 462, planted.ForgetLeaderless: 377, planted.ForgetDeferredElections: 59, planted.IgnorePartitionEpoch: 155,
+	planted.UnprovenCoordinator: 38, planted.KeepGuards: 503, planted.VerifyNothing: 93,
 	planted.LatePromotion: 135, planted.PromoteBehind: 47, planted.TruncateByLeaderOnly: 22, planted.IgnoreLeaderEpoch: 23,
 }
 

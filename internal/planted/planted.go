@@ -98,6 +98,8 @@ const (
 	MarkerWithoutEpoch
 	// DelayedEndTxn lets a delayed marker end the producer's next transaction (KIP-890).
 	DelayedEndTxn
+	// SkipMarkerConfirmation lets a marker from before transaction version 2 end whichever transaction is open in its epoch.
+	SkipMarkerConfirmation
 	// AnyCoordinatorEpoch accepts markers from fenced transaction coordinators.
 	AnyCoordinatorEpoch
 	// ShowOpenTransactions lets read_committed consumers read up to the high watermark.
@@ -347,7 +349,8 @@ var names = [Bugs]string{
 	"ServeUnregistered", "RespondBeforeCommit", "AnyHighWatermark", "ReadUncommitted", "ShowInherited", "UnprovenCoordinator", "KeepRolledBack",
 	"ForgetTombstones", "ForgetGenerations", "AnyGenerationCommits", "ProofFromSilence", "OneRefusal", "ForgetDeferredElections",
 	"AcceptUncommittedMetadata", "AcceptCorruptMetadata", "ServeOtherCluster", "ServeDivergedPeer", "IgnoreLeaderEpoch", "RangeByHighWatermark",
-	"ReportStaleHighWatermark", "ReadUncommittedTail", "MarkerWithoutEpoch", "DelayedEndTxn", "AnyCoordinatorEpoch", "ShowOpenTransactions",
+	"ReportStaleHighWatermark", "ReadUncommittedTail", "MarkerWithoutEpoch", "DelayedEndTxn", "SkipMarkerConfirmation",
+	"AnyCoordinatorEpoch", "ShowOpenTransactions",
 	"ForgetAborted", "AllowMassFencing", "TrustIndex", "ForgetNextOfProducer", "PrematureUncleanElection", "ReplaceWithOtherDirectories",
 	"ReplaceBeforeDisconnect", "CreateUnconfirmed", "ObsoleteEpoch", "ForgetFailure", "RegistrationFirst", "ActBeforeSync", "ForgetLeaderless",
 	"ForgetGroups", "ForgetDecisions", "RejectRepeatedMarkers", "MarkBeforeCommit", "BumpEpochTwice", "CheckProducerFirst", "ConfuseLateCommit",

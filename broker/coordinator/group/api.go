@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/coordinator/group/core"
 	logcore "kvorum/broker/coordinator/statelog/core"
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -95,9 +96,9 @@ func (g *Groups) OffsetDelete(ctx context.Context, c core.Client, q *kmsg.Offset
 
 // EndTransaction writes a transaction marker to a partition of __consumer_offsets, which commits or discards the producer's pending offsets
 // (GroupCoordinator.completeTransaction). With transactionVersion 2 or later, a marker that carries the producer's current epoch is rejected if the
-// producer has an open transaction (KIP-890). The returned errors are protocol errors.
-func (g *Groups) EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16) error {
-	_, code := g.Submit(ctx, p, logcore.Request{Marker: &logcore.Marker{EndTxn: marker, TransactionVersion: transactionVersion}})
+// producer has an open transaction (KIP-890). If ends is not nil, the marker may end only that transaction. The returned errors are protocol errors.
+func (g *Groups) EndTransaction(ctx context.Context, p kafka.PartitionID, marker batch.EndTxn, transactionVersion int16, ends *producer.Transaction) error {
+	_, code := g.Submit(ctx, p, logcore.Request{Marker: &logcore.Marker{EndTxn: marker, TransactionVersion: transactionVersion, Ends: ends}})
 	return code.Err()
 }
 

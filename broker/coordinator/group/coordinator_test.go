@@ -425,7 +425,7 @@ func TestTransaction(t *testing.T) {
 		if _, code := g.fetchOffset("g", "t", 0, true); code != errcode.UnstableOffsetCommit {
 			t.Error(code)
 		}
-		if err := g.EndTransaction(ctx, 0, batch.EndTxn{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 1, Commit: true}, 2); err != nil {
+		if err := g.EndTransaction(ctx, 0, batch.EndTxn{ProducerID: 7, ProducerEpoch: 3, CoordinatorEpoch: 1, Commit: true}, 2, nil); err != nil {
 			t.Error(err)
 		}
 		if _, last := m.Last(); last != 2 {

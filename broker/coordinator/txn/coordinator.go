@@ -166,6 +166,15 @@ func (c *Coordinator) VerifyPartitions(ctx context.Context, q core.Add) []errcod
 	return codes
 }
 
+// Find responds to a leader's inquiry about open transactions.
+func (c *Coordinator) Find(ctx context.Context, q core.Inquiry) []core.Finding {
+	findings, code := read(ctx, c, q.TransactionalID, func(s logcore.State) []core.Finding { return core.Find(s, q) })
+	if code != errcode.None {
+		findings = slices.Repeat([]core.Finding{{Code: code}}, len(q.Reports))
+	}
+	return findings
+}
+
 // Describe returns the state of a transactional ID.
 func (c *Coordinator) Describe(ctx context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	d, code := read(ctx, c, id, func(s logcore.State) kmsg.DescribeTransactionsResponseTransactionState { return core.Describe(s, id) })

@@ -6,5 +6,6 @@
 //	                └─ core.Marked ◀── all markers written ◀── WriteTxnMarkers to the partition leaders
 //
 // Marker writes are retried until every partition has its marker. Markers for a partition without a leader wait in the coordinator. After a failover,
-// the new coordinator writes all markers again. This is safe because leaders use the epochs to recognize transactions that have already ended.
+// the new coordinator writes all markers again. This is safe because a leader recognizes by the epochs that a marker's transaction has already ended,
+// or else asks the coordinator to confirm the transaction that the marker would end (core.Marker.Admit).
 package txn

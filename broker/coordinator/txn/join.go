@@ -27,22 +27,39 @@ const (
 // addRequest is the part of an AddPartitionsToTxn request that concerns one transaction.
 type addRequest struct {
 	core.Add
-	codes []errcode.Code // one per partition, set from the response
+	reports  []core.Report  // one per partition for an inquiry, otherwise nil
+	findings []core.Finding // one per partition, set from the response
 }
 
 // Join checks with a transaction's coordinator, which may be another broker, that partitions led by this broker belong to the transaction. With
 // transaction version 2, the leader adds the partitions on the producer's behalf. Older producers have added them already, so they are only verified
 // (AddPartitionsToTxnManager). Join returns one code per partition. NETWORK_EXCEPTION means that the coordinator did not respond.
 func (c *Coordinator) Join(ctx context.Context, q core.Add) []errcode.Code {
+	var codes []errcode.Code
+	for _, f := range c.ask(ctx, q, nil) {
+		codes = append(codes, f.Code)
+	}
+	return codes
+}
+
+// Inquire asks a transaction's coordinator about transactions that are open in partitions led by this broker. It returns one finding per report.
+func (c *Coordinator) Inquire(ctx context.Context, q core.Inquiry) []core.Finding {
+	return c.ask(ctx, q.Verification(), q.Reports)
+}
+
+// ask sends a request to the coordinator, and retries it for a short time.
+func (c *Coordinator) ask(ctx context.Context, q core.Add, reports []core.Report) []core.Finding {
 	start := time.Now()
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
-		codes, moved := c.join(ctx, q)
+		findings, moved := c.join(ctx, q, reports)
 		if moved {
 			start = time.Now()
 		}
-		retry := moved || q.Version >= 2 && slices.Contains(codes, errcode.ConcurrentTransactions) || slices.ContainsFunc(codes, takingOver)
+		retry := moved || slices.ContainsFunc(findings, func(f core.Finding) bool {
+			return q.Version >= 2 && f.Code == errcode.ConcurrentTransactions || takingOver(f.Code)
+		})
 		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
-			return codes
+			return findings
 		}
 	}
 }
@@ -53,8 +70,10 @@ func takingOver(code errcode.Code) bool {
 }
 
 // join makes one attempt. moved is true if the attempt was abandoned because the coordinator changed.
-func (c *Coordinator) join(ctx context.Context, q core.Add) (codes []errcode.Code, moved bool) {
-	all := func(code errcode.Code) []errcode.Code { return slices.Repeat([]errcode.Code{code}, len(q.Partitions)) }
+func (c *Coordinator) join(ctx context.Context, q core.Add, reports []core.Report) (findings []core.Finding, moved bool) {
+	all := func(code errcode.Code) []core.Finding {
+		return slices.Repeat([]core.Finding{{Code: code}}, len(q.Partitions))
+	}
 	p, err := c.PartitionOf(q.TransactionalID)
 	if err != nil {
 		return all(errcode.CodeOf(err)), false
@@ -63,18 +82,23 @@ func (c *Coordinator) join(ctx context.Context, q core.Add) (codes []errcode.Cod
 	switch leader, exists := c.cfg.Leader(state); {
 	case !exists || leader == kafka.NoLeader:
 		return all(errcode.CoordinatorNotAvailable), false
+	case leader == c.cfg.Self && reports != nil:
+		return c.Find(ctx, core.Inquiry{TransactionalID: q.TransactionalID, Producer: q.Producer, Reports: reports}), false
 	case leader == c.cfg.Self && q.Version < 2:
-		return c.VerifyPartitions(ctx, q), false
+		for _, code := range c.VerifyPartitions(ctx, q) {
+			findings = append(findings, core.Finding{Code: code})
+		}
+		return findings, false
 	case leader == c.cfg.Self:
 		q.MayHold = true
 		return all(c.AddPartitions(ctx, q)), false
 	default:
-		x := &addRequest{Add: q}
+		x := &addRequest{Add: q, reports: reports}
 		if err := c.adds.SendUnlessMoved(ctx, leader, x, func() bool { return c.moved(leader, state) }); err != nil {
 			c.cfg.Logger.Debug("transaction coordinator did not respond", "transactional_id", q.TransactionalID, "broker", leader, "error", err)
 			return all(errcode.NetworkException), errors.Is(err, batcher.ErrMoved)
 		}
-		return x.codes, false
+		return x.findings, false
 	}
 }
 
@@ -86,6 +110,10 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 		t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = q.TransactionalID, int64(q.Producer.ID), q.Producer.Epoch, q.Version < 2
 		for topic, partitions := range kafka.ByTopic(q.Partitions) {
 			t.Topics = append(t.Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: topic, Partitions: partitions})
+		}
+		core.SetStarts(&t.UnknownTags, q.Starts)
+		if q.reports != nil {
+			core.SetReports(&t.UnknownTags, q.reports)
 		}
 		req.Transactions = append(req.Transactions, t)
 	}
@@ -99,7 +127,11 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 		kafka.TopicPartition
 	}
 	results := map[resultKey]errcode.Code{}
+	outcomes := map[string]map[kafka.TopicPartition]core.Report{}
 	for _, x := range res.Transactions {
+		if outcomes[x.TransactionalID], err = core.ReadReports(&x.UnknownTags); err != nil {
+			return err
+		}
 		for _, t := range x.Topics {
 			for _, p := range t.Partitions {
 				results[resultKey{x.TransactionalID, kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}}] = errcode.Code(p.ErrorCode)
@@ -107,7 +139,7 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 		}
 	}
 	for _, q := range adds {
-		q.codes = make([]errcode.Code, len(q.Partitions))
+		q.findings = make([]core.Finding, len(q.Partitions))
 		for i, p := range q.Partitions {
 			code, ok := results[resultKey{q.TransactionalID, p}]
 			switch {
@@ -116,7 +148,7 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 			case !ok:
 				code = errcode.CoordinatorNotAvailable
 			}
-			q.codes[i] = code
+			q.findings[i] = core.Finding{Code: code, Outcome: outcomes[q.TransactionalID][p].Outcome}
 		}
 	}
 	return nil

@@ -34,6 +34,46 @@ type markerWrite struct {
 	// codes holds the result for each partition once the broker has responded. err is set if the request failed.
 	codes []errcode.Code
 	err   error
+	// reports holds the transactions that the leader has found. It is nil if the leader runs Apache Kafka or release 0.10.0.
+	reports map[kafka.TopicPartition]core.Report
+}
+
+// markerTask is a running core.Markers task. The goroutines for its leaders share it.
+type markerTask struct {
+	core.Markers
+	epoch kafka.LeaderEpoch
+
+	mu        sync.Mutex
+	confirmed map[kafka.TopicPartition]core.Report
+}
+
+// confirm stores the outcomes of the transactions that a leader has reported, and reports whether any is new.
+func (m *markerTask) confirm(p *markerWrite) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, tp := range p.partitions {
+		r, reported := p.reports[tp]
+		if !reported {
+			continue
+		}
+		if r.Outcome = m.Confirm(r); r.Outcome != core.Undecided && r != m.confirmed[tp] {
+			m.confirmed[tp] = r
+			changed = true
+		}
+	}
+	return changed
+}
+
+// confirmedIn returns the confirmed transactions of the given partitions.
+func (m *markerTask) confirmedIn(partitions []kafka.TopicPartition) (reports []core.Report) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, tp := range partitions {
+		if r, ok := m.confirmed[tp]; ok {
+			reports = append(reports, r)
+		}
+	}
+	return reports
 }
 
 // do starts a task of the state machine. The goroutine exits when ctx is done, which happens when this broker stops coordinating the partition.
@@ -43,8 +83,9 @@ func (c *Coordinator) do(ctx context.Context, p kafka.PartitionID, epoch kafka.L
 		case core.Markers:
 			c.metrics.Ending.Add(1)
 			defer c.metrics.Ending.Add(-1)
-			if c.mark(ctx, task, epoch) {
-				c.submitUntilWritten(ctx, p, core.Marked{Markers: task})
+			m := &markerTask{Markers: task, epoch: epoch, confirmed: map[kafka.TopicPartition]core.Report{}}
+			if c.mark(ctx, m) {
+				c.submitUntilWritten(ctx, p, core.Marked{Markers: task, Ended: m.confirmedIn(m.Partitions)})
 			}
 		case core.Abort:
 			if id, err := c.cfg.NewID(ctx); err == nil { // on error, the timer fires again
@@ -67,13 +108,13 @@ func (c *Coordinator) submitUntilWritten(ctx context.Context, p kafka.PartitionI
 
 // mark writes a transaction's markers, retrying until every partition has one. It returns false if ctx is done first. The partitions of each leader
 // are retried independently, so that an unresponsive broker does not hold back the last stable offset on other brokers.
-func (c *Coordinator) mark(ctx context.Context, m core.Markers, epoch kafka.LeaderEpoch) bool {
+func (c *Coordinator) mark(ctx context.Context, m *markerTask) bool {
 	var sending sync.WaitGroup
 	var route func([]kafka.TopicPartition)
 	route = func(partitions []kafka.TopicPartition) {
 		for leader, led := range c.byLeader(partitions) {
 			sending.Go(func() {
-				if left := c.markOn(ctx, m, epoch, leader, led); ctx.Err() == nil {
+				if left := c.markOn(ctx, m, leader, led); ctx.Err() == nil {
 					route(left)
 				}
 			})
@@ -105,9 +146,7 @@ func (c *Coordinator) moved(leader kafka.BrokerID, partitions ...kafka.TopicPart
 
 // markOn sends markers to one leader until all are written, a partition's leader changes, or ctx is done. It returns the partitions that still need a
 // marker. For kafka.NoLeader, it only waits.
-func (c *Coordinator) markOn(
-	ctx context.Context, m core.Markers, epoch kafka.LeaderEpoch, leader kafka.BrokerID, left []kafka.TopicPartition,
-) []kafka.TopicPartition {
+func (c *Coordinator) markOn(ctx context.Context, m *markerTask, leader kafka.BrokerID, left []kafka.TopicPartition) []kafka.TopicPartition {
 	if leader == kafka.NoLeader {
 		c.metrics.Leaderless.Add(int64(len(left)))
 		defer c.metrics.Leaderless.Add(-int64(len(left)))
@@ -115,16 +154,25 @@ func (c *Coordinator) markOn(
 	moved := func() bool { return c.moved(leader, left...) }
 	abandon := moved
 	if m.Version < 2 {
-		// The producer's next transaction has the same epoch, so an abandoned marker that reaches a leader late would end that transaction.
+		// The producer's next transaction has the same epoch, so an abandoned marker that reaches a leader late would end that transaction if
+		// the leader runs Apache Kafka or release 0.10.0.
 		abandon = func() bool {
 			return !slices.ContainsFunc(left, func(p kafka.TopicPartition) bool { return !c.moved(leader, p) })
 		}
 	}
 	for start := time.Now(); ; {
 		if leader != kafka.NoLeader {
-			p := &markerWrite{marker: markerOf(m, epoch, left), partitions: left}
+			p := &markerWrite{marker: markerOf(m.Markers, m.epoch, left), partitions: left}
+			core.SetReports(&p.marker.UnknownTags, m.confirmedIn(left))
+			core.SetStarts(&p.marker.UnknownTags, m.Starts.Of(left))
 			p.err = c.markers.SendUnlessMoved(ctx, leader, p, abandon)
-			left = c.unmarked(m, leader, p)
+			left = c.unmarked(m.Markers, leader, p)
+			if ctx.Err() != nil { // A task that has ended must not confirm, because the leader may have found the producer's next transaction.
+				return left
+			}
+			if p.err == nil && m.confirm(p) && slices.Contains(p.codes, errcode.ConcurrentTransactions) {
+				continue
+			}
 		}
 		if len(left) == 0 || batcher.Backoff(ctx, backoffSince(start), moved) != nil {
 			return left
@@ -176,7 +224,11 @@ func writeMarkers(ctx context.Context, conn batcher.Link, writes []*markerWrite)
 		partition int32
 	}
 	results := map[resultKey]errcode.Code{}
+	reports := map[int64]map[kafka.TopicPartition]core.Report{}
 	for _, m := range body.(*kmsg.WriteTxnMarkersResponse).Markers {
+		if reports[m.ProducerID], err = core.ReadReports(&m.UnknownTags); err != nil {
+			return err
+		}
 		for _, t := range m.Topics {
 			for _, p := range t.Partitions {
 				results[resultKey{m.ProducerID, t.Topic, p.Partition}] = errcode.Code(p.ErrorCode)
@@ -184,6 +236,7 @@ func writeMarkers(ctx context.Context, conn batcher.Link, writes []*markerWrite)
 		}
 	}
 	for _, p := range writes {
+		p.reports = reports[p.marker.ProducerID]
 		p.codes = make([]errcode.Code, len(p.partitions))
 		for i, tp := range p.partitions {
 			code, ok := results[resultKey{p.marker.ProducerID, tp.Topic, int32(tp.Partition)}]

@@ -11,6 +11,7 @@ import (
 type pending struct {
 	origin    Origin
 	guard     kafka.Guard
+	ends      *Transaction // the only transaction that a marker may end, or nil for any
 	updates   []update
 	index     map[kafka.ProducerID]int // index into updates; omits the first, because most appends have only one producer
 	started   []transaction
@@ -40,6 +41,7 @@ func (p *pending) find(id kafka.ProducerID) *update {
 
 func (p *pending) reset(origin Origin) {
 	p.origin, p.guard, p.barrier = origin, 0, false
+	p.ends = nil
 	clear(p.index)
 	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
 }
@@ -57,8 +59,9 @@ func (s *State) Begin(origin Origin) {
 // transactionVersion comes from the WriteTxnMarkers request and applies only to markers. It is 0 if unknown.
 //
 // Add returns the protocol errors OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, TRANSACTION_COORDINATOR_FENCED, INVALID_TXN_STATE (a batch
-// outside its producer's open transaction) and CORRUPT_MESSAGE (an invalid marker). It never returns UNKNOWN_PRODUCER_ID, because since Apache Kafka
-// 2.4 an unknown producer may start with any sequence number. After an error, the caller must discard the append.
+// outside its producer's open transaction), NOT_ENOUGH_REPLICAS (a batch that must wait for an older transaction to end), CONCURRENT_TRANSACTIONS (see
+// SetEnds) and CORRUPT_MESSAGE (an invalid marker). It never returns UNKNOWN_PRODUCER_ID, because since Apache Kafka 2.4 an unknown producer may start
+// with any sequence number. After an error, the caller must discard the append.
 func (s *State) Add(v batch.View, transactionVersion int16) (earlier Batch, duplicate bool, err error) {
 	if s.pending.trigger.enter(v.Epoch()) || v.Barrier() {
 		s.pending.addBarrier()
@@ -126,6 +129,9 @@ func (s *State) checkData(u *update, v batch.View) error {
 	}
 	if v.ProducerEpoch() < u.Epoch {
 		return staleEpoch(u, v.ProducerEpoch())
+	}
+	if err := s.checkOlderEnded(u, v); err != nil {
+		return err
 	}
 	if err := s.checkGuard(u, v); err != nil || s.pending.origin != Client {
 		return err

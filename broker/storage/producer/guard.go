@@ -21,6 +21,8 @@ type GuardRequest struct {
 	Sequence int32
 	// Version is the transaction protocol version. From version 2, every transaction has its own epoch, which starts at sequence number 0.
 	Version int16
+	// EpochStart is the offset at which the current leader epoch starts. The log sets it.
+	EpochStart kafka.Offset
 }
 
 // guarded is the state of a producer whose verification is in progress.
@@ -46,7 +48,7 @@ func (s *State) Guard(b GuardRequest, nowMs int64) (kafka.Guard, error) {
 		if b.Epoch < e.Epoch {
 			return 0, staleEpoch(&update{Entry: *e}, b.Epoch)
 		}
-		if e.inTransaction(b.Epoch) {
+		if e.continues(b) {
 			return kafka.OpenTransaction, nil
 		}
 	}
@@ -75,6 +77,13 @@ func (s *State) Guard(b GuardRequest, nowMs int64) (kafka.Guard, error) {
 // inTransaction reports whether the producer has an open transaction in the given epoch.
 func (e *Entry) inTransaction(epoch int16) bool {
 	return e.TransactionFirst != kafka.NoOffset && e.Epoch == epoch
+}
+
+// continues reports whether a batch certainly belongs to the producer's open transaction. If the transaction has no batch in the current leader epoch,
+// its marker may have been lost with the tail of the log. Sequence number 0 may come from another producer that was given the same epoch.
+func (e *Entry) continues(b GuardRequest) bool {
+	last, _ := e.Last()
+	return e.inTransaction(b.Epoch) && b.Sequence != 0 && last.LastOffset >= b.EpochStart
 }
 
 // SetGuard sets the guard of the current append. It must be called after Begin.

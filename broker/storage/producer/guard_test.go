@@ -47,7 +47,7 @@ func TestGuards(t *testing.T) {
 	if code := appendGuarded(s, g, batchAt(0, 0)); code != errcode.None {
 		t.Fatalf("append with the valid guard: %v", code)
 	}
-	if open := guard(t, s, first); open != kafka.OpenTransaction {
+	if open := guard(t, s, GuardRequest{Producer: 7, Epoch: 3, Sequence: 1}); open != kafka.OpenTransaction {
 		t.Errorf("open transaction: got guard %d, want OpenTransaction", open)
 	}
 	for seq, presented := range []kafka.Guard{g, kafka.OpenTransaction} { // The old guard is harmless.

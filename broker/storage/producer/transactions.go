@@ -67,6 +67,9 @@ func (s *State) addMarker(v batch.View, transactionVersion int16) error {
 		if err := u.checkMarker(m, v.ProducerEpoch(), transactionVersion); err != nil {
 			return err
 		}
+		if err := s.checkEnds(u.ID, transactionVersion); err != nil {
+			return err
+		}
 	}
 	// A transaction without data does not affect the last stable offset, so it needs no index entry.
 	if u.TransactionFirst != kafka.NoOffset {

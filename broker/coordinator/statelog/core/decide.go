@@ -285,7 +285,7 @@ func (c *Core) write(at kafka.Offset, o AppendOptions) error {
 func (c *Core) appendMarker(m *Marker) (int, error) {
 	at := c.saved.End()
 	c.buffer = batch.AppendEndTxn(c.buffer[:0], at, c.Epoch, c.env.WallMs, m.EndTxn)
-	if err := c.appendBuffer(at, AppendOptions{NowMs: c.env.WallMs, TransactionVersion: m.TransactionVersion}); err != nil {
+	if err := c.appendBuffer(at, AppendOptions{NowMs: c.env.WallMs, TransactionVersion: m.TransactionVersion, Ends: m.Ends}); err != nil {
 		return 0, err
 	}
 	return 1, nil

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -32,6 +33,8 @@ type AppendOptions struct {
 	TransactionVersion int16
 	// Guard is the verification guard of a transactional write. It is 0 for other batches.
 	Guard kafka.Guard
+	// Ends is Marker.Ends. It is nil for other batches.
+	Ends *producer.Transaction
 }
 
 // lost reports whether a log error means that this broker has lost leadership or its log is offline, which makes the state obsolete.
@@ -53,7 +56,8 @@ func appendError(err error) errcode.Code {
 	case code == errcode.MessageTooLarge, code == errcode.RecordListTooLarge, code == errcode.InvalidFetchSize, code == errcode.InvalidRecord:
 		return errcode.UnknownServerError
 	case code == errcode.InvalidProducerEpoch, code == errcode.OutOfOrderSequenceNumber, code == errcode.InvalidTxnState,
-		code == errcode.ProducerFenced, code == errcode.InvalidProducerIDMapping, code == errcode.TransactionCoordinatorFenced:
+		code == errcode.ProducerFenced, code == errcode.InvalidProducerIDMapping, code == errcode.TransactionCoordinatorFenced,
+		code == errcode.ConcurrentTransactions:
 		return code // from a transactional write or a marker
 	default:
 		return errcode.CoordinatorNotAvailable

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -154,4 +155,6 @@ type TimerChange struct {
 type Marker struct {
 	batch.EndTxn
 	TransactionVersion int16
+	// Ends is the only transaction that the marker may end, or nil for any.
+	Ends *producer.Transaction
 }

@@ -52,7 +52,7 @@ func TestReloadYieldsLiveStateUnderConcurrentRequests(t *testing.T) {
 			}
 			if len(d.Tasks) > 0 && rapid.Bool().Draw(rt, "markers written") {
 				if m, ok := d.Tasks[0].(Markers); ok {
-					events = append(events, Marked{m})
+					events = append(events, Marked{Markers: m})
 				}
 				d.Tasks = append(d.Tasks[1:], d.Tasks[0]) // the shell retries it if the append fails
 			}
@@ -85,7 +85,7 @@ func TestHeldRequestFailsWithTheWriteThatWouldReleaseIt(t *testing.T) {
 	d := memlog.NewDriver(t, memlog.New(t), New, &newWorld(t, 0).config, batch.None.Default())
 	p := Producer{7, 0}
 	d.Turn(Init{TransactionalID: "x", TimeoutMs: 5000, Expected: NoProducer, Fresh: p.ID}, adding(p, 0, "a"), ending(p, true, 0))
-	held, marked := d.Turn(adding(p, 0, "b"))[0], Marked{d.Tasks[0].(Markers)}
+	held, marked := d.Turn(adding(p, 0, "b"))[0], Marked{Markers: d.Tasks[0].(Markers)}
 	d.Log.Fail(errcode.NotEnoughReplicas.Err())
 	if d.Turn(marked); held.Code != errcode.CoordinatorNotAvailable {
 		t.Fatalf("held request: got answered=%t with %v, want COORDINATOR_NOT_AVAILABLE", held.Answered, held.Code)

@@ -125,6 +125,9 @@ func (t *step) prepare(e *entry, commit bool, version int16, fresh kafka.Produce
 	if next.state = kmsg.TransactionStatePrepareAbort; commit {
 		next.state = kmsg.TransactionStatePrepareCommit
 	}
+	if commit && version < 2 {
+		next.starts = e.knownStarts()
+	}
 	if !e.open() { // the transaction is empty
 		next.startMs = t.env.WallMs
 	}
@@ -138,7 +141,7 @@ func (t *step) prepare(e *entry, commit bool, version int16, fresh kafka.Produce
 // requestMarkers issues the marker task for a prepared transaction, or completes the transaction if it has no partitions.
 func (t *step) requestMarkers(e *entry) {
 	if len(e.partitions) == 0 {
-		t.complete(e)
+		t.complete(e, nil)
 	} else {
 		t.out.Tasks = append(t.out.Tasks, e.markers())
 	}
@@ -154,7 +157,7 @@ func epochAfter(epoch int16) int16 {
 func (e *entry) markers() Markers {
 	return Markers{
 		TransactionalID: e.id, Decision: e.at, Producer: e.current, Commit: e.state == kmsg.TransactionStatePrepareCommit,
-		Version: e.version, Partitions: e.partitions,
+		Version: e.version, Partitions: e.partitions, earlier: e.history,
 	}
 }
 
@@ -162,14 +165,16 @@ func (e *entry) markers() Markers {
 // producer's next transaction has been prepared. That transaction must wait for its own markers (KAFKA-10080).
 func (t *step) marked(token logcore.Token, q Marked) {
 	if e, known := t.entries.Get(q.TransactionalID); known && e.ending() && e.at == q.Decision {
-		t.complete(e)
+		t.complete(e, q.Ended)
 	}
 	t.respond(token, Result{Producer: NoProducer})
 }
 
 // complete writes the CompleteCommit or CompleteAbort record, which allows the next transaction to start.
-func (t *step) complete(e *entry) {
+func (t *step) complete(e *entry, ended []Report) {
 	next := e.changed()
+	next.history = e.history.with(ended, len(e.partitions))
+	next.verifications, next.starts = nil, nil
 	next.state = completed(e.state == kmsg.TransactionStatePrepareCommit)
 	next.current, next.next, next.partitions, next.updateMs = e.successor(), noProducer, nil, t.env.WallMs
 	t.save(next)

@@ -47,6 +47,13 @@ type entry struct {
 	startMs, updateMs int64 // startMs is -1 before the first transaction
 	// version is the protocol version with which the transaction was started or ended. From version 2, ending a transaction bumps the epoch (KIP-890).
 	version int16
+	// history has the outcomes of the completed transactions.
+	history history
+	// verifications covers the partitions that the producer has added to the ongoing transaction at this coordinator. It is not persisted, and is the
+	// exception to immutability: all entries of a transaction share it, and Verify updates it.
+	verifications map[kafka.TopicPartition]verification
+	// starts is set in state PrepareCommit before version 2.
+	starts Starts
 }
 
 // changed returns a copy of e to modify for the next record.

@@ -77,7 +77,7 @@ func TestMatchesApacheKafka(t *testing.T) {
 			case kmsg.TransactionStatePrepareCommit, kmsg.TransactionStatePrepareAbort:
 				event = End{TransactionalID: e.id, Producer: producer, Commit: e.state == kmsg.TransactionStatePrepareCommit, Version: level, Fresh: noProducer}
 			default:
-				event = Marked{w.tasks[len(w.tasks)-1].(Markers)}
+				event = Marked{Markers: w.tasks[len(w.tasks)-1].(Markers)}
 			}
 			if a := w.submit(event); a.Code != 0 {
 				t.Fatalf("%s, record %d: %T failed with %v", name, i, event, a.Code)

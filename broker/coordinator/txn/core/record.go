@@ -31,7 +31,7 @@ func (e *entry) record(level int16) logcore.Record {
 	return logcore.Record{Key: key(e.id), Value: e.value(level)}
 }
 
-// value encodes the entry as Apache Kafka 4.3 does (TransactionLog.valueToBytes).
+// value encodes the entry as Apache Kafka 4.3 does (TransactionLog.valueToBytes). Version 0 omits the history and the starts.
 func (e *entry) value(level int16) []byte {
 	v := kmsg.NewTxnMetadataValue()
 	if level >= 1 || e.version > 0 || e.next != noProducer {
@@ -46,6 +46,8 @@ func (e *entry) value(level int16) []byte {
 	for topic, partitions := range kafka.ByTopic(e.partitions) {
 		v.Topics = append(v.Topics, kmsg.TxnMetadataValueTopic{Topic: topic, Partitions: partitions})
 	}
+	e.history.store(&v.UnknownTags)
+	SetStarts(&v.UnknownTags, e.starts)
 	return v.AppendTo(nil)
 }
 
@@ -70,5 +72,12 @@ func parse(id string, value []byte) (*entry, error) {
 		}
 	}
 	e.partitions = ordered(e.partitions)
+	var err error
+	if e.history, err = loadHistory(&v.UnknownTags); err != nil {
+		return nil, err
+	}
+	if e.starts, err = ReadStarts(&v.UnknownTags); err != nil {
+		return nil, err
+	}
 	return e, nil
 }

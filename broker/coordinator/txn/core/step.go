@@ -36,6 +36,8 @@ type (
 		MayHold bool
 		// Brief limits the hold to briefMs.
 		Brief bool
+		// Starts is set by a leader that verifies the partitions.
+		Starts Starts
 	}
 	// End is an EndTxn request. Version is the client's protocol version.
 	End struct {
@@ -45,8 +47,12 @@ type (
 		Version         int16
 		Fresh           kafka.ProducerID
 	}
-	// Marked reports that all partitions have their markers.
-	Marked struct{ Markers }
+	// Marked reports that all partitions have their markers. Ended has the transactions that the markers have ended, as far as the leaders have
+	// reported them, with their outcomes.
+	Marked struct {
+		Markers
+		Ended []Report
+	}
 	// Abort aborts a transaction that has timed out. It is also the task that is issued when the abort needs a new producer ID.
 	Abort struct {
 		TransactionalID string
@@ -70,6 +76,9 @@ type Markers struct {
 	Commit     bool
 	Version    int16 // protocol version, which leaders use to validate the marker (KIP-1228)
 	Partitions []kafka.TopicPartition
+	// Starts is set if the decision was loaded from the log, which may have lost the producer's later transactions.
+	Starts  Starts
+	earlier history
 }
 
 // Result is the result of an event.
@@ -141,7 +150,9 @@ func (t *step) resume() {
 		switch {
 		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
-			t.out.Tasks = append(t.out.Tasks, e.markers())
+			task := e.markers()
+			task.Starts = e.starts
+			t.out.Tasks = append(t.out.Tasks, task)
 		case e.open() && t.env.ConfirmedMs() == 0: // Before the first confirmation, the time may come from any node's fast clock.
 			t.startTimeout(e, int64(e.timeoutMs))
 		case e.open():

@@ -388,7 +388,7 @@ func TestCompletedTwice(t *testing.T) {
 		w.work()
 		w.submit(adding(p, version, "a"))
 		w.submit(ending(p, false, version))
-		w.submit(Marked{first})
+		w.submit(Marked{Markers: first})
 		if e, _ := w.state.entries.Get("x"); !e.ending() {
 			t.Errorf("version %d: next transaction reached state %s without its markers", version, e.state)
 		}

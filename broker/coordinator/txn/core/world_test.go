@@ -114,7 +114,7 @@ func (w *world) work() {
 		w.tasks = w.tasks[1:]
 		switch task := task.(type) {
 		case Markers:
-			w.submit(Marked{task})
+			w.submit(Marked{Markers: task})
 		case Abort:
 			w.submit(task)
 		}

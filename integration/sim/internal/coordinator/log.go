@@ -63,7 +63,7 @@ func (l Log) Append(records []byte, o logcore.AppendOptions) (kafka.Offset, erro
 		w.Event("zombie coordinator appended")
 	}
 	done, err := p.Log.AppendLeader(records, l.Epoch, storage.AppendOptions{
-		Origin: producer.Coordinator, NowMs: o.NowMs, TransactionVersion: o.TransactionVersion, Guard: o.Guard,
+		Origin: producer.Coordinator, NowMs: o.NowMs, TransactionVersion: o.TransactionVersion, Guard: o.Guard, Ends: o.Ends,
 	})
 	if err != nil {
 		return 0, err

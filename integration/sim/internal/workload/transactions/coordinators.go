@@ -105,6 +105,8 @@ type txnRequest struct {
 	// over reports whether the sender has closed the connection.
 	over       func() bool
 	onResponse func(txncore.Result)
+	// onDeposed, if not nil, is called if a deposed coordinator accepts the request.
+	onDeposed func()
 }
 
 // callTxnCoordinator sends a request to a broker.
@@ -143,6 +145,9 @@ func (d *txnCoordinator) submit(q *txnRequest, fresh kafka.ProducerID, respond f
 		}
 		if begins && code == errcode.ConcurrentTransactions && d.b.w.Now-since < minHoldMs {
 			d.b.w.Failf("ConcurrentInitIsHeld", "broker %d rejected InitProducerId immediately while the previous transaction was completing", d.b.ID)
+		}
+		if code == errcode.None && q.onDeposed != nil && d.log.Deposed() {
+			q.onDeposed()
 		}
 		if code != errcode.None && d.log.Deposed() {
 			code = errcode.NotCoordinator // its successor may have the missing state; clients cannot detect this, as in Apache Kafka

@@ -23,7 +23,14 @@ type ledger struct {
 	// decisions holds the decisions in the coordinator's committed log, keyed by the producer ID and epoch of the markers. Before protocol version 2, it
 	// holds the last decision of each epoch.
 	decisions map[txncore.Producer]history.Outcome
-	writers   map[writerKey]*writer
+	// repeatable holds all decisions. Before version 2, a duplicate of an earlier transaction's marker is appended if it ends nothing.
+	repeatable map[decision]bool
+	writers    map[writerKey]*writer
+}
+
+type decision struct {
+	by      txncore.Producer
+	outcome history.Outcome
 }
 
 // writerKey identifies a transactional producer in a partition.
@@ -42,7 +49,10 @@ type writer struct {
 }
 
 func newLedger() ledger {
-	return ledger{decided: map[int64]history.Outcome{}, decisions: map[txncore.Producer]history.Outcome{}, writers: map[writerKey]*writer{}}
+	return ledger{
+		decided: map[int64]history.Outcome{}, decisions: map[txncore.Producer]history.Outcome{}, repeatable: map[decision]bool{},
+		writers: map[writerKey]*writer{},
+	}
 }
 
 // Record checks a committed batch of any partition and adds it to the ledger.
@@ -80,6 +90,7 @@ func (l *ledger) decide(v batch.View) {
 		case kmsg.TransactionStatePrepareAbort:
 			l.decisions[by] = history.Aborted
 		}
+		l.repeatable[decision{by, l.decisions[by]}] = true
 	}
 }
 
@@ -101,7 +112,8 @@ func (l *ledger) add(w *Workload, name kafka.TopicPartition, e history.Batch) {
 		u.wrote(w, name, e)
 		return
 	}
-	if is := l.decisions[txncore.Producer{ID: e.Producer, Epoch: e.Stamp.Epoch}]; is != e.Stamp.Outcome {
+	by := txncore.Producer{ID: e.Producer, Epoch: e.Stamp.Epoch}
+	if is := l.decisions[by]; is != e.Stamp.Outcome && (u.open != 0 || !l.repeatable[decision{by, e.Stamp.Outcome}]) {
 		w.Failf("MarkersFollowDecisions", "%s has %v, but its transaction is %v", name, e, is)
 	}
 	if e.Stamp.CoordinatorEpoch < u.coordinator {

@@ -19,12 +19,14 @@ import (
 type markerTask struct {
 	txncore.Markers
 	left       []*pendingMarker // partitions that still need a marker
+	ended      []txncore.Report // the transactions that the markers have ended
 	completing bool
 }
 
 // pendingMarker is a marker that has yet to be written to a partition.
 type pendingMarker struct {
-	name kafka.TopicPartition
+	name      kafka.TopicPartition
+	confirmed txncore.Report
 	network.Call
 }
 
@@ -75,6 +77,7 @@ func (d *txnCoordinator) deliver() {
 func (e *markerTask) drop(p *pendingMarker) {
 	for i := range e.left {
 		if e.left[i] == p {
+			e.ended = append(e.ended, p.confirmed)
 			e.left = append(e.left[:i], e.left[i+1:]...)
 			return
 		}
@@ -87,7 +90,7 @@ func (d *txnCoordinator) finish(e *markerTask) {
 		return
 	}
 	e.completing = true
-	done := txncore.Marked{Markers: e.Markers}
+	done := txncore.Marked{Markers: e.Markers, Ended: e.ended}
 	d.queue = append(d.queue, &logcore.Request{Event: done, From: coordinator.Caller(func(_ any, code errcode.Code) {
 		if e.completing = false; code != errcode.None {
 			return
@@ -106,15 +109,10 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 	w := d.b.w
 	m := marker{batch.EndTxn{
 		ProducerID: e.Producer.ID, ProducerEpoch: e.Producer.Epoch, Commit: e.Commit, CoordinatorEpoch: int32(d.log.Epoch),
-	}, e.Version}
+	}, e.Version, p.confirmed, e.Starts[p.name]}
 	call, instance := p.Begin(w.Now), to.Starts
-	// Before version 2, a marker cannot be distinguished from a marker of the next transaction, so a coordinator that times out closes the connection.
-	over := func() bool { return m.version < 2 && (p.Superseded(call) || d.b.coordinator != d) }
 	w.Net.Send(d.b.Node(), to.Node(), func() {
-		if over() {
-			return
-		}
-		to.mark(p.name, m, func(err error) {
+		to.mark(p.name, m, func(found *txncore.Report, err error) {
 			if to.Starts != instance {
 				return
 			}
@@ -122,7 +120,14 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 				d.checkMarkerAccepted(to, p.name, m, err)
 			}
 			w.Net.Send(to.Node(), d.b.Node(), func() {
-				if d.b.coordinator == d && p.Done(call) && txncore.MarkerDone(errcode.CodeOf(err)) {
+				if d.b.coordinator != d || !p.Done(call) {
+					return
+				}
+				if found != nil && e.Confirm(*found) != txncore.Undecided {
+					p.confirmed = *found
+					p.confirmed.Outcome = e.Confirm(*found)
+				}
+				if txncore.MarkerDone(errcode.CodeOf(err)) {
 					e.drop(p)
 				}
 			})
@@ -133,14 +138,12 @@ func (d *txnCoordinator) sendMarker(e *markerTask, p *pendingMarker, to *broker)
 	}
 }
 
-// markLate delivers a delayed duplicate marker. Before version 2, it delivers the marker only if a later coordinator has written its own, because the
-// leader can then reject it by its coordinator epoch.
+// markLate delivers a delayed duplicate marker.
 func (w *Workload) markLate(to *broker, name kafka.TopicPartition, m marker) {
-	if u := w.ledger.writers[writerKey{name, m.ProducerID}]; m.version < 2 && (u == nil || u.coordinator <= m.CoordinatorEpoch) {
-		return
-	}
-	to.mark(name, m, func(err error) {
+	to.mark(name, m, func(_ *txncore.Report, err error) {
 		switch errcode.CodeOf(err) {
+		case errcode.ConcurrentTransactions:
+			w.Event("late marker not confirmed")
 		case errcode.InvalidProducerEpoch:
 			w.Event("late marker rejected")
 		case errcode.TransactionCoordinatorFenced:
@@ -164,21 +167,55 @@ func (d *txnCoordinator) checkMarkerAccepted(by *broker, name kafka.TopicPartiti
 // marker is a transaction marker for one partition (WriteTxnMarkers).
 type marker struct {
 	batch.EndTxn
-	version int16
+	version          int16
+	confirmed, start txncore.Report
 }
 
-// mark writes a marker to a partition that the broker leads. For __consumer_offsets, it passes the marker to the group coordinator.
-func (b *broker) mark(name kafka.TopicPartition, m marker, respond func(error)) {
+// mark handles a coordinator's marker like the WriteTxnMarkers handler. found is the leader's report, if the response has one.
+func (b *broker) mark(name kafka.TopicPartition, m marker, respond func(found *txncore.Report, err error)) {
 	q := b.Replica(name)
-	switch {
-	case q == nil:
-		respond(errcode.New(errcode.UnknownTopicOrPartition, "replica not found"))
-	case name != cluster.OffsetsPartition:
-		now := b.WallClock()
-		q.Write(batch.AppendEndTxn(nil, 0, q.Epoch, now, m.EndTxn),
-			storage.AppendOptions{Origin: producer.Coordinator, NowMs: now, TransactionVersion: m.version},
-			func(_ kafka.Offset, err error) { respond(err) })
-	default:
-		b.w.groups.WriteMarker(b.ID, logcore.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version}, respond)
+	if q == nil {
+		respond(nil, errcode.New(errcode.UnknownTopicOrPartition, "replica not found"))
+		return
 	}
+	if q.Leader == nil {
+		respond(nil, errcode.New(errcode.NotLeaderOrFollower, "not the leader"))
+		return
+	}
+	found := findTransaction(q, m.ProducerID)
+	outcome := txncore.Marker{Epoch: m.ProducerEpoch, Version: m.version, Commit: m.Commit}.Admit(found, m.confirmed)
+	if outcome == txncore.Undecided {
+		if m.start.TopicID == found.TopicID && q.Log.Producers().FollowsAnother(m.ProducerID, m.start.Transaction, found.Transaction) {
+			found.Outcome = txncore.Aborted
+		}
+		respond(&found, errcode.ConcurrentTransactions.Err())
+		return
+	}
+	if found.Transaction == m.confirmed.Transaction {
+		found.Outcome = outcome
+	}
+	m.Commit = outcome == txncore.Committed
+	b.w.appendMarker(q, m, found, func(err error) {
+		if found.Open() {
+			respond(&found, err)
+		} else {
+			respond(nil, err)
+		}
+	})
+}
+
+func findTransaction(q *cluster.Replica, id kafka.ProducerID) txncore.Report {
+	return txncore.Report{TopicPartition: q.Name, TopicID: q.TopicID, Transaction: q.Log.Producers().Transaction(id)}
+}
+
+// appendMarker writes a marker that may end only one transaction. For __consumer_offsets, it passes the marker to the group coordinator.
+func (w *Workload) appendMarker(q *cluster.Replica, m marker, ends txncore.Report, respond func(error)) {
+	if q.Name == cluster.OffsetsPartition {
+		w.groups.WriteMarker(q.Broker.ID, logcore.Marker{EndTxn: m.EndTxn, TransactionVersion: m.version, Ends: &ends.Transaction}, respond)
+		return
+	}
+	now := q.Broker.WallClock()
+	q.Write(batch.AppendEndTxn(nil, 0, q.Epoch, now, m.EndTxn),
+		storage.AppendOptions{Origin: producer.Coordinator, NowMs: now, TransactionVersion: m.version, Ends: &ends.Transaction},
+		func(_ kafka.Offset, err error) { respond(err) })
 }

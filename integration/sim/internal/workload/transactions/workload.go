@@ -50,12 +50,14 @@ type Workload struct {
 	ids     kafka.ProducerID
 	// offsets holds, for each transactional ID, the latest transaction that is known to have committed an offset for its group.
 	offsets [transactionalIDs]int64
+	// verifiedByDeposed holds the producers for which a deposed coordinator has verified a partition, which the current one cannot know.
+	verifiedByDeposed map[txncore.Producer]bool
 }
 
 // New adds the workload to a cluster that has not started yet. It uses groups only if the plan has groups.
 func New(world *cluster.World, groups Groups) *Workload {
 	w := &Workload{
-		World: world, groups: groups, rnd: world.Stream(8), ledger: newLedger(), ids: 3000,
+		World: world, groups: groups, rnd: world.Stream(8), ledger: newLedger(), ids: 3000, verifiedByDeposed: map[txncore.Producer]bool{},
 		rules: txncore.World{Version: 2, ExpirationMs: 1 << 40, ExpiryCheckMs: 1 << 40},
 	}
 	for _, node := range world.Brokers {
