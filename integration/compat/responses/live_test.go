@@ -24,6 +24,7 @@ var liveDifferences = map[string]string{
 	"controller API DescribeLogDirs":              "kvorum controllers report their disk usage",
 	"controller API DescribeDelegationToken":      "Apache Kafka's controllers advertise it but have no handler for it; brokers serve it",
 	"controller API DescribeUserScramCredentials": "Apache Kafka's controllers advertise it but have no handler for it; brokers serve it",
+	"* config *flush*.messages":                   "kvorum flushes every record by default",
 	"* config kvorum.*":                           "kvorum's own configs",
 	"* config super.users":                        "the authorizer is built in, whereas Apache Kafka lists a plugin's configs only if they are set",
 	"* config allow.everyone.if.no.acl.found":     "the authorizer is built in, whereas Apache Kafka lists a plugin's configs only if they are set",

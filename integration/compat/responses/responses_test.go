@@ -62,7 +62,7 @@ func (s scenario) compare(t *testing.T) {
 			}
 			return
 		}
-		compare(t, s.golden, transcript, nil)
+		compare(t, s.golden, withFlushDefault(transcript), nil)
 	})
 	t.Run("kvorum", func(t *testing.T) {
 		for attempt := 1; ; attempt++ {
@@ -125,7 +125,7 @@ func mismatches(t *testing.T, golden, transcript string, known map[string]string
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, got := parseTranscript(string(recorded)), parseTranscript(transcript)
+	want, got := parseTranscript(withFlushDefault(string(recorded))), parseTranscript(transcript)
 	for name, text := range want {
 		why := reason(known, name)
 		switch {
