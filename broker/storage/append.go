@@ -214,9 +214,10 @@ func (l *Log) maybeRoll(r appendSummary, c *settings, nowMs int64) (*segment, er
 		s.offsets.Full(c.IndexBytes) || s.times.Full(c.IndexBytes))
 	if !full && int64(r.last-s.base) <= math.MaxInt32 {
 		old, err := l.rollDue(s, r, c, nowMs)
-		if err != nil || !old {
-			return s, err
+		if err == nil && old {
+			l.options.RollPace.run(func() { s, err = l.roll(r.first, nowMs) })
 		}
+		return s, err
 	}
 	return l.roll(r.first, nowMs)
 }

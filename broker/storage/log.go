@@ -76,6 +76,8 @@ type Options struct {
 	WAL *wal.WAL
 	// SharedWait is the wait for the fsyncs of WAL and Owner, which must count as its progress. It may be nil.
 	SharedWait *watched.Wait
+	// RollPace is shared by the logs of a log directory. It may be nil.
+	RollPace *RollPace
 }
 
 // Log is one partition on disk. It is safe for concurrent use. Appends and other modifications are serialized. Reads wait for neither appends nor

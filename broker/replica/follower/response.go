@@ -34,7 +34,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 	var outside []outOfRange
 	var unflushed []Replica
 	var reports []kmsg.Request
-	records := false
+	records, start := false, f.client.Clock.Now()
 	for i := range response.Topics {
 		t := &response.Topics[i]
 		for j := range t.Partitions {
@@ -59,7 +59,6 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		f.keepPolling()
 	}
 	if len(unflushed) > 0 {
-		start := f.client.Clock.Now()
 		f.set.flush(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
 		f.flushTimes = [2]time.Duration{f.flushTimes[1], f.client.Clock.Now().Sub(start)}
 	}

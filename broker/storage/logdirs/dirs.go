@@ -190,6 +190,7 @@ type directory struct {
 	// progress for sharedWait.
 	shared     vfs.FS
 	sharedWait watched.Wait
+	rollPace   storage.RollPace
 
 	wal *wal.WAL // nil if the directory failed at startup
 	// walCorrupt is true if a part of the write-ahead log was unreadable at startup. noLostWrites is set by AssumeNoLostWrites.
@@ -248,6 +249,7 @@ func Open(o Options) (*Dirs, error) {
 	for _, where := range o.Directories {
 		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
 		dir.shared = watched.Wrap(o.FS, dir.disk, &dir.sharedWait)
+		dir.rollPace.NowMs = d.nowMs
 		dir.manifest = manifest.New(o.FS, where.Path)
 		d.dirs = append(d.dirs, dir)
 		err := where.Err
