@@ -123,6 +123,8 @@ func (n *Node) Install() {
 	}
 	if layout.Unflushed {
 		configs["log.flush.interval.messages"] = fmt.Sprint(int64(math.MaxInt64)) // Earlier releases accept only a number.
+	} else { // The guarantee must hold without the configs that `storage format --secure` writes.
+		maps.Copy(configs, map[string]string{"default.replication.factor": "", "min.insync.replicas": ""})
 	}
 	if layout.Balancer {
 		configs["kvorum.balancer.mode"] = "auto"
