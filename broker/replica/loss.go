@@ -161,7 +161,8 @@ func (p *Partition) switchLog(l *storage.Log) {
 // checkFollower returns an error if a follower's fetch proves that this leader has lost records. The caller must hold mu.
 func (p *Partition) checkFollower(id kafka.BrokerID, in *FetchPartition) error {
 	if p.leader.HasLostTail(id, in.LastEpoch, in.Offset, p.Log().LogEnd()) {
-		return errcode.New(errcode.NotLeaderOrFollower, "broker %d has lost unflushed records of partition %s, and waits for a new leader epoch", p.owner.self, p.name)
+		return errcode.New(errcode.NotLeaderOrFollower, "broker %d has lost unflushed records of partition %s, and waits for a new leader epoch",
+			p.owner.self, p.name)
 	}
 	if !p.leader.ProvesLoss(id, in.LastEpoch, in.Offset, p.Log().LogEnd()) {
 		return nil
