@@ -51,7 +51,7 @@ func AwaitingReplicas(img *image.Image, s *Settings, unreported []kafka.BrokerID
 
 // leaderlessReason returns the reason why the partition has no leader, and the brokers that it is waiting for.
 func (c *partitionChange) leaderlessReason(img *image.Image) (leaderlessReason, []kafka.BrokerID) {
-	if c.strategy == recoveryBalanced && len(c.isr) == 0 && c.witnessed(c.old) {
+	if c.strategy == recoveryBalanced && len(c.isr) == 0 && c.witnessed(img, c.old) {
 		return reportsMissing, nil
 	}
 	if eligible := c.unavailable(slices.Concat(c.isr, c.elr)); len(eligible) > 0 {

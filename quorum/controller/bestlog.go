@@ -124,7 +124,7 @@ func (r logReports) best(part *image.Partition) kafka.BrokerID {
 	if len(left) == 0 {
 		return kafka.NoLeader
 	}
-	return left[0]
+	return left[max(0, slices.IndexFunc(left, func(id kafka.BrokerID) bool { return slices.Contains(part.ELR, id) }))]
 }
 
 // latestFirst returns the log reports of the given replicas, sorted by position in descending order.

@@ -64,6 +64,8 @@ type partitionChange struct {
 	uncleanShutdown kafka.BrokerID
 	// rebooted is a broker that stays eligible after a power loss (see needsWitness), or kafka.NoLeader.
 	rebooted kafka.BrokerID
+	// compared is the replica that has won a comparison of logs, or kafka.NoLeader. If it is in the ELR, its election is clean.
+	compared kafka.BrokerID
 
 	// The target state. The slices may be shared with old and must not be modified.
 	isr, replicas, removing, adding, elr []kafka.BrokerID
@@ -95,7 +97,7 @@ func rulesOf(img *image.Image) partitionRules {
 func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.Partition, rules partitionRules) *partitionChange {
 	return &partitionChange{
 		old: old, topicID: topicID, id: id, rules: rules,
-		uncleanShutdown: kafka.NoLeader, rebooted: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
+		uncleanShutdown: kafka.NoLeader, rebooted: kafka.NoLeader, compared: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
 		isr: old.ISR, replicas: old.Replicas, removing: old.Removing, adding: old.Adding, elr: old.ELR,
 		recovery: old.Recovery,
 	}

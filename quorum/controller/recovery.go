@@ -206,6 +206,9 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 			continue
 		}
 		c.election, c.cleanOnly, c.candidates = electUnclean, false, reports.candidates(part)
+		if best := reports.best(part); slices.Equal(c.candidates, []kafka.BrokerID{best}) {
+			c.compared = best
+		}
 		pass.apply(ref, c)
 	}
 	return pass.decision(), retry
@@ -237,7 +240,7 @@ func (c *partitionChange) recovers() bool { return c.strategy != recoveryOff }
 func (c *partitionChange) recoverable(img *image.Image, part *image.Partition) bool {
 	switch c.strategy {
 	case recoveryBalanced:
-		return len(part.ISR) == 0 && (len(part.ELR) == 0 && len(c.awaited(img, part)) == 0 || c.witnessed(part))
+		return len(part.ISR) == 0 && (len(part.ELR) == 0 && len(c.awaited(img, part)) == 0 || c.witnessed(img, part))
 	case recoveryAggressive:
 		return !c.cleanOnly && slices.ContainsFunc(part.Replicas, c.mayLead)
 	}

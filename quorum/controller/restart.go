@@ -67,11 +67,12 @@ func (p *partitionPass) restartReplica(id kafka.BrokerID, r restart, ref partiti
 // needsWitness reports whether a member of the ELR is elected only after its log has been compared with another replica's. That applies after a power loss,
 // because a disk that has lost flushed records looks the same as one that has not. Such a replica is in both the ELR and the last known ELR.
 func (c *partitionChange) needsWitness(id kafka.BrokerID) bool {
-	return c.recovers() && (id == c.rebooted || slices.Contains(c.old.LastKnownELR, id))
+	return c.recovers() && id != c.compared && (id == c.rebooted || slices.Contains(c.old.LastKnownELR, id))
 }
 
 // witnessed reports whether a member of the ELR is online together with another replica. The best of their logs then has every committed record, even if
-// one disk has lost some, provided that both replicas were in sync.
-func (c *partitionChange) witnessed(part *image.Partition) bool {
-	return slices.ContainsFunc(part.ELR, c.mayLead) && len(part.Replicas)-len(c.unavailable(part.Replicas)) >= 2
+// one disk has lost some, provided that both replicas were in sync. No witness is needed if no other replica can return.
+func (c *partitionChange) witnessed(img *image.Image, part *image.Partition) bool {
+	online := len(part.Replicas) - len(c.unavailable(part.Replicas))
+	return slices.ContainsFunc(part.ELR, c.mayLead) && (online >= 2 || len(c.awaited(img, part)) == 0)
 }

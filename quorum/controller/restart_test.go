@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -51,6 +52,9 @@ func TestAfterAPowerLossAnEligibleReplicaNeedsOneWitness(t *testing.T) {
 		s.wantAwaited(2)
 		s.bootUnclean(1, 50)
 		s.wantLeader(leader)
+		if p, clean := s.partition("a", 0), leader == 3; slices.Contains(p.ELR, 2) != clean || (p.Recovery == image.Recovered) != clean {
+			t.Errorf("got %s, want a clean election only for the eligible replica", partitionText(p))
+		}
 	}
 }
 
@@ -59,4 +63,16 @@ func TestAfterAPowerLossWitnessesAloneElectNoLeader(t *testing.T) {
 	s.bootFlushed(1, protocol.FlushedLogs{Rebooted: true})
 	s.bootFlushed(2, protocol.FlushedLogs{Rebooted: true, Except: []string{"a"}})
 	s.wantAwaited(3)
+}
+
+func TestAfterAPowerLossTheOnlyReplicaNeedsNoWitness(t *testing.T) {
+	s := newFullOutage(t, image.MaxMetadataVersion, nil)
+	s.in.Settings.UncleanRecovery = RecoveryAlways
+	s.bootClean(1)
+	s.key = PartitionKey{s.topic(2, "single", nil, []kafka.BrokerID{1}), 0}
+	s.fence(1)
+	s.bootFlushed(1, protocol.FlushedLogs{Rebooted: true})
+	if p := s.partition("single", 0); p.Leader != 1 {
+		t.Errorf("got %s, want leader 1", partitionText(p))
+	}
 }
