@@ -29,3 +29,13 @@ func (l Layers) effectiveFlushMessages(configs map[string]string, set int64, sou
 	}
 	return set
 }
+
+// checkFlush rejects a topic whose own configs contradict each other, because one of them would be ignored.
+func checkFlush(configs map[string]string, values map[string]Value) error {
+	_, counts := configs[flushMessages]
+	if _, decides := configs[FlushBeforeAck]; counts && decides && values[FlushBeforeAck].Bool != (values[flushMessages].Int == 1) {
+		return invalid("%s=%t contradicts %s=%d. Delete %[3]s from the topic.",
+			FlushBeforeAck, values[FlushBeforeAck].Bool, flushMessages, values[flushMessages].Int)
+	}
+	return nil
+}

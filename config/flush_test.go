@@ -42,3 +42,11 @@ func TestFlushMessagesFollowsTheMostSpecificFlushConfig(t *testing.T) {
 		}
 	}
 }
+
+func TestContradictingFlushConfigsAreRejected(t *testing.T) {
+	for configs, valid := range map[[2]string]bool{{"true", "1"}: true, {"false", "9"}: true, {"true", "9"}: false, {"false", "1"}: false} {
+		if err := ValidateTopic(map[string]string{FlushBeforeAck: configs[0], "flush.messages": configs[1]}, Layers{}); (err == nil) != valid {
+			t.Errorf("%v: got %v", configs, err)
+		}
+	}
+}

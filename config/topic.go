@@ -44,6 +44,9 @@ func ValidateTopicChange(current, proposed map[string]string, defaults Layers) e
 	if low, high := values["min.compaction.lag.ms"].Int, values["max.compaction.lag.ms"].Int; low > high {
 		return invalid("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", low, high)
 	}
+	if err := checkFlush(proposed, values); err != nil {
+		return err
+	}
 	return checkRemote(current, values, defaults.RemoteStorageEnabled())
 }
 
