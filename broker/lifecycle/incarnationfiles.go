@@ -98,8 +98,8 @@ func (m *IncarnationFiles) DropDirectory(id kafka.DirectoryID) {
 	}
 }
 
-// removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and a remount
-// is itself treated as data loss.
+// removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and after a
+// remount the broker vouches only for flushed records.
 func (m *IncarnationFiles) removeFile(dir string) {
 	err := m.fs.Remove(filepath.Join(dir, sidecar.Incarnation.Name))
 	if err == nil {

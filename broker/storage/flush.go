@@ -249,5 +249,8 @@ var errRemoved = errors.New("partition was removed from the log directory")
 // directory may be renamed afterwards.
 func (l *Log) Abandon() error {
 	l.Fail(errRemoved) // Prevent Close from writing.
-	return errors.Join(l.Close(), l.dir.releaseWAL())
+	l.appending.Lock()
+	err := l.dir.releaseWAL() // The segments are still open, so the kernel has not forgotten a write error.
+	l.appending.Unlock()
+	return errors.Join(err, l.Close())
 }

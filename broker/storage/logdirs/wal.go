@@ -19,7 +19,7 @@ const (
 
 // openWAL replays the write-ahead log that a crash has left in a directory, and gives the directory a new one.
 func (d *Dirs) openWAL(dir *directory) error {
-	// After a kill, the segments have every entry. After a power loss, the broker registers as unclean and fetches what it lacks.
+	// After a kill, the segments have every entry. After a power loss, a corrupt write-ahead log is a loss (see verifyOpened).
 	r, err := wal.Replay(d.o.FS, dir.Path, wal.ReplayOptions{SkipCorrupt: true})
 	if err != nil {
 		return err

@@ -50,7 +50,8 @@ func (u *unsyncedFiles) add(h *File, logDir string) (_ *unsyncedEntry, oldest *F
 	}
 	entry := &unsyncedEntry{logDir: logDir, element: queue.PushBack(h)}
 	u.count++
-	if u.count <= u.limit {
+	// A directory always gets a small share, because its writes cannot displace the idle files of another directory.
+	if u.count <= u.limit || queue.Len() <= u.limit/(4*len(u.queues)) {
 		return entry, nil
 	}
 	first := queue.Front()
