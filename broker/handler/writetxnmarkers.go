@@ -198,8 +198,13 @@ func (w *markers) append(tp kafka.TopicPartition, end batch.EndTxn, version int1
 
 // wait waits until all appended markers are committed.
 func (w *markers) wait() {
-	for _, m := range w.waits { // Every partition is flushed before the first wait for followers, which can take long.
-		*m.code = w.errorCode(m.partition.Flush())
+	partitions := make([]*replica.Partition, len(w.waits))
+	for i, m := range w.waits {
+		partitions[i] = m.partition
+	}
+	failed := replica.FlushAll(partitions) // Every partition is flushed before the first wait for followers, which can take long.
+	for _, m := range w.waits {
+		*m.code = w.errorCode(failed[m.partition])
 	}
 	for _, m := range w.waits {
 		if errcode.Code(*m.code) == errcode.None {

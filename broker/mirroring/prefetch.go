@@ -2,6 +2,8 @@ package mirroring
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,8 +60,9 @@ func (f *fetcher) applyResponse() {
 		}
 	}
 	f.unapplied = nil
-	for s, local := range appended { // After all appends, so that the partitions share an fsync.
-		if err := local.Flush(); err != nil {
+	failed := replica.FlushAll(slices.Collect(maps.Values(appended))) // After all appends, so that the partitions share an fsync.
+	for s, local := range appended {
+		if err := failed[local]; err != nil {
 			s.partition.fail(s.route, err)
 			f.postpone(s)
 		}

@@ -47,9 +47,9 @@ type flushable interface {
 	Flush() error
 }
 
-// flushAll flushes the partitions of one produce request or fetch response, and returns the errors. The partitions that use the write-ahead log share the
+// FlushAll flushes the partitions of one request or response, and returns the errors. The partitions that use the write-ahead log share the
 // fsync of the first one, and the others are flushed concurrently.
-func flushAll[P flushable](all []P) (failed map[P]error) {
+func FlushAll[P flushable](all []P) (failed map[P]error) {
 	var mu sync.Mutex
 	flush := func(p P) {
 		if err := p.Flush(); err != nil {

@@ -150,7 +150,7 @@ func New(c Config) *Partitions {
 		Clock: c.Clock, Log: c.Log,
 	}
 	ps.TuneRemote(config.RemoteTuning{})
-	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { flushAll(all) })
+	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { FlushAll(all) })
 	ps.journal = newJournal(ps, c.FS)
 	ps.rebuilder = rebuild.New(rebuild.Config{Dirs: c.Dirs, FS: c.FS, Client: ps.client, Scheduler: c.Scheduler, NowMs: ps.nowMs})
 	ps.truncationGuard = ps.rebuilder.Guard()

@@ -101,7 +101,7 @@ func flushProduced(o ProduceOptions, out []ProduceResult) bool {
 	if o.Appended != nil && o.Acks != 0 { // With acks=0, only this wait slows the producer down.
 		o.Appended()
 	}
-	failed := flushAll(due)
+	failed := FlushAll(due)
 	for i := range out {
 		out[i].Err = cmp.Or(out[i].Err, failed[out[i].partition])
 	}

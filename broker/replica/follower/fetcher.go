@@ -56,6 +56,8 @@ type fetcher struct {
 	parkFor     time.Duration            // how long the leader can park the next fetch; 0 if it has not allowed that
 	activeUntil time.Time                // no fetch is parked before this time
 	sweepAt     time.Time                // next time at which all partitions are checked
+	// diverged holds the partitions of the current response that must be truncated.
+	diverged []divergence
 	// flushTimes are the times that it took to append and flush the last two responses, which is how many a record can wait for.
 	flushTimes [2]time.Duration
 	// missedOffsets is true if a replica has ignored the log start offset and the high watermark in a response. Only a new session repeats them.

@@ -55,6 +55,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			}
 		}
 	}
+	unflushed = append(unflushed, f.truncateDiverged()...)
 	if records {
 		f.keepPolling()
 	}
@@ -126,6 +127,10 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 		f.backOff(l)
 		return
 	}
+	if a.Diverging.Epoch != kafka.NoEpoch {
+		f.diverged = append(f.diverged, divergence{state: l, response: a})
+		return
+	}
 	f.client.Throttle.Count(l.partition.Name(), len(p.RecordBatches))
 	if a.Records && (l.sent().Stale || !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches))) {
 		f.applyWithoutRecords(l, a)
@@ -153,6 +158,11 @@ func (f *fetcher) applyWithoutRecords(l *fetchState, a core.FetchResponse) {
 // applyToReplica applies a response to the replica and reports whether that succeeded.
 func (f *fetcher) applyToReplica(l *fetchState, a core.FetchResponse, records []byte) bool {
 	applied, err := l.partition.ApplyResponse(l.sent().FetchRequest, a, records)
+	return f.noteApplied(l, a, applied, err)
+}
+
+// noteApplied updates a partition's fetch state with the result of ApplyResponse, and reports whether that has succeeded.
+func (f *fetcher) noteApplied(l *fetchState, a core.FetchResponse, applied bool, err error) bool {
 	if err != nil {
 		f.backOff(l)
 		return false
