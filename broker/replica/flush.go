@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"sync"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -50,26 +50,44 @@ type flushable interface {
 // FlushAll flushes the partitions of one request or response, and returns the errors. The partitions that use the write-ahead log share the
 // fsync of the first one, and the others are flushed concurrently.
 func FlushAll[P flushable](all []P) (failed map[P]error) {
-	var mu sync.Mutex
-	flush := func(p P) {
-		if err := p.Flush(); err != nil {
-			mu.Lock()
-			defer mu.Unlock()
-			if failed == nil {
-				failed = map[P]error{}
-			}
-			failed[p] = err
-		}
+	if len(all) > 1 && slices.ContainsFunc(all, func(p P) bool { return p.Log().NeedsOwnFlush() }) {
+		return flushConcurrently(all)
 	}
+	for _, p := range all {
+		failed = withError(failed, p, p.Flush())
+	}
+	return failed
+}
+
+func flushConcurrently[P flushable](all []P) (failed map[P]error) {
+	errs := make([]error, len(all))
 	var own errgroup.Group
 	own.SetLimit(maxConcurrentFlushes)
-	for _, p := range all {
-		if len(all) > 1 && p.Log().NeedsOwnFlush() {
-			own.Go(func() error { flush(p); return nil })
+	var shared []int
+	for i, p := range all {
+		if p.Log().NeedsOwnFlush() {
+			own.Go(func() error { errs[i] = p.Flush(); return nil })
 		} else {
-			flush(p)
+			shared = append(shared, i)
 		}
 	}
+	for _, i := range shared {
+		errs[i] = all[i].Flush()
+	}
 	_ = own.Wait() // The functions return no errors.
+	for i, err := range errs {
+		failed = withError(failed, all[i], err)
+	}
+	return failed
+}
+
+// withError adds an error to a map, which stays nil until there is one.
+func withError[P comparable](failed map[P]error, p P, err error) map[P]error {
+	if err != nil && failed == nil {
+		failed = map[P]error{}
+	}
+	if err != nil {
+		failed[p] = err
+	}
 	return failed
 }

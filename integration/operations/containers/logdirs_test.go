@@ -17,7 +17,6 @@ func TestDefaultLogDirectory(t *testing.T) {
 	c := container{name: "node", args: []string{"server"}, tmp: t.TempDir(), environment: map[string]string{
 		"CLUSTER_ID": clusterID, "KAFKA_NODE_ID": "1", "KAFKA_PROCESS_ROLES": "broker,controller", "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
 		"KAFKA_LISTENERS": "PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093", "KAFKA_CONTROLLER_QUORUM_VOTERS": "1@localhost:9093",
-		"KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR": "1", "KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR": "1", "KAFKA_TRANSACTION_STATE_LOG_MIN_ISR": "1",
 	}}
 	m.assignAddresses(c)
 	const refusal = "log.dirs is not set: set KAFKA_LOG_DIRS"
