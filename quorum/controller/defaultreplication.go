@@ -136,10 +136,11 @@ func resetMinISR(in Input, topic string, replicas int) []record.Message {
 }
 
 // choosesFewReplicas reports whether a client's reassignment of a partition rejects the default replication factor. A nil target cancels a reassignment. A move
-// that keeps the number of replicas says nothing about the replication factor.
-func choosesFewReplicas(old *image.Partition, target []int32) bool {
+// that keeps the number of replicas says nothing about the replication factor. Neither does the cancellation of a reassignment that waits for a stopped broker.
+func choosesFewReplicas(im *image.Image, old *image.Partition, target []int32) bool {
 	if target == nil {
-		return len(old.Removing) == 0 && len(old.Replicas)-len(old.Adding) < config.DefaultReplicas
+		stuck := slices.ContainsFunc(old.Adding, func(id kafka.BrokerID) bool { return !im.Broker(id).Active() })
+		return !stuck && len(old.Removing) == 0 && len(old.Replicas)-len(old.Adding) < config.DefaultReplicas
 	}
 	return len(target) < config.DefaultReplicas && len(target) != len(old.Replicas)-len(old.Removing)
 }

@@ -337,6 +337,20 @@ func TestOperatorsReassignmentEndsTheRaise(t *testing.T) {
 	}
 }
 
+func TestCancelingACopyToAStoppedBrokerDoesNotEndTheRaise(t *testing.T) {
+	u := newUnconfigured(t, 1)
+	u.create("t", -1, func(t *kmsg.CreateTopicsRequestTopic) { t.NumPartitions = 1 })
+	u.start(2)
+	u.apply(RaiseReplication(u.in))
+	u.fence(2)
+	u.start(3, 4)
+	if code := u.reassign("t"); code != errcode.None {
+		t.Fatalf("the cancellation returns %s", code)
+	}
+	u.settle()
+	u.want("t", 3, 2)
+}
+
 func TestMoveDoesNotEndTheRaise(t *testing.T) {
 	u := newUnconfigured(t, 1, 2)
 	u.create("t", -1)

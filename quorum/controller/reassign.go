@@ -43,7 +43,7 @@ func AlterPartitionReassignments(in Input, req *kmsg.AlterPartitionAssignmentsRe
 					"%v of %s:%d was confirmed in time. These brokers may be down or starting, or their log may be damaged. "+
 					"Check them, or retry with a longer timeout.", c.isr, topic.Name, c.id)}, resp
 			}
-			few = few || err == nil && choosesFewReplicas(c.old, requested.Partitions[j].Replicas)
+			few = few || err == nil && choosesFewReplicas(in.Image, c.old, requested.Partitions[j].Replicas)
 			done.ErrorCode, done.ErrorMessage = report(err)
 			result.Partitions = append(result.Partitions, done)
 		}
