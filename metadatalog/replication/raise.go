@@ -47,7 +47,7 @@ func raisesOf(id kafka.TopicID) statetable.Table[kafka.TopicID, raise] { return 
 
 // IsResource reports whether a config resource of the controller belongs to this package.
 func IsResource(name string) bool {
-	return strings.HasPrefix(name, raisePrefix) || name == explicit.Resource().Name
+	return strings.HasPrefix(name, raisePrefix) || name == explicit.Resource().Name || name == suspended.Resource().Name
 }
 
 // AwaitRaise returns the record that makes the controller raise a topic's replication factor when brokers join.

@@ -12,6 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -158,6 +159,20 @@ func (p *partitionPass) keepFewReplicas(in Input, topic *image.Topic) {
 	if config.IsStoredDefault(text) && most < config.DefaultReplicas {
 		p.records = append(p.records, resetMinISR(in, topic.Name, most)...)
 	}
+}
+
+// renewDefaultMinISR chooses the stored default min.insync.replicas of a deleted topic again. Since the deletion, an operator may have set a cluster-wide
+// value, or unregistered the broker of a replica.
+func renewDefaultMinISR(in Input, t *protocol.RestoredTopic) {
+	if !config.IsStoredDefault(t.Configs[minISRKey]) {
+		return
+	}
+	fewest := math.MaxInt
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		fewest = min(fewest, len(p.Replicas)-max(len(p.Adding), len(p.Removing)))
+	}
+	replication.SetMinISR(in.Image, in.Settings.Static, t.Name, fewest, t.Configs)
 }
 
 // restoreDefaultMinISR turns the removal of a topic's min.insync.replicas into a return to its default. A client that replaces all configs removes a stored

@@ -54,6 +54,7 @@ func DeleteTopics(in Input, req *kmsg.DeleteTopicsRequest) (Decision, *kmsg.Dele
 			d.remove(in.Image.Topic(id))
 		}
 	}
+	d.records = append(d.records, replication.SuspendRaises(in.Image, d.removed...)...)
 	in.Rand.Shuffle(len(d.res.Topics), func(i, j int) {
 		d.res.Topics[i], d.res.Topics[j] = d.res.Topics[j], d.res.Topics[i]
 	})
@@ -66,6 +67,7 @@ type topicDeletion struct {
 	guard        *guardrail.Checker
 	res          *kmsg.DeleteTopicsResponse
 	records      []record.Message
+	removed      []kafka.TopicID
 	all          bool // the caller may delete every topic
 	duplicateIDs map[kafka.TopicID]bool
 }
@@ -85,7 +87,7 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 		d.records = append(d.records, d.guard.Deleted(topic)...)
 		d.records = append(d.records, mirrorstate.Forget(d.in.Image, topic)...)
-		d.records = append(d.records, replication.EndRaise(d.in.Image, topic.ID)...)
+		d.removed = append(d.removed, topic.ID)
 	}
 	d.addResult(&topic.Name, topic.ID, err)
 }

@@ -28,6 +28,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	guard := in.guardrails()
 	var ownership []record.Message
 	if err == nil {
+		renewDefaultMinISR(in, &t)
 		ownership, err = guardRestored(in, guard, &t)
 	}
 	partitions := len(t.Partitions)
@@ -45,10 +46,11 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	if !t.Replace.IsZero() {
 		c.records = append(c.records, message(&record.RemoveTopicRecord{TopicID: t.Replace}))
 		c.records = append(c.records, mirrorstate.Forget(in.Image, in.Image.Topic(t.Replace))...)
-		c.records = append(c.records, replication.EndRaise(in.Image, t.Replace)...)
+		c.records = append(c.records, replication.SuspendRaises(in.Image, t.Replace)...)
 	}
 	c.records = append(c.records, message(&record.TopicRecord{Name: t.Name, TopicID: t.TopicID}))
 	c.addConfigs(t.Name, t.Configs)
+	c.records = append(c.records, replication.ResumeRaise(in.Image, t.TopicID, t.Name)...)
 	version := in.Image.MetadataVersion().PartitionVersion()
 	var elections []PartitionKey
 	for i := range t.Partitions {
