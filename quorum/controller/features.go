@@ -14,6 +14,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
@@ -328,6 +329,8 @@ func elrPrerequisites(in Input) ([]record.Message, error) {
 	var records []record.Message
 	if value > 0 {
 		records = append(records, configRecord(image.Resource{Type: image.ResourceBroker}, minISRKey, new(strconv.Itoa(value))))
+	} else if text, set := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey); set && !in.Image.ELREnabled() {
+		records = replication.ClusterMinISRSet(in.Image, &text) // With ELR, the operator's value could pass for the placeholder.
 	}
 	for c := range in.Image.Configs() {
 		if c.Resource.Type != image.ResourceBroker || c.Resource.Name == "" {

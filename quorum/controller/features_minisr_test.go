@@ -45,3 +45,15 @@ func TestEnablingELRNeverLowersMinISR(t *testing.T) {
 		}
 	}
 }
+
+func TestExplicitMinISRSurvivesEnablingELR(t *testing.T) {
+	c := newCluster(t, 30, aBroker(1, allFeatures), aBroker(2, allFeatures), aBroker(3, allFeatures))
+	c.fold(configRecord(image.Resource{Type: image.ResourceBroker}, minISRKey, new("1"))) // as a migration imports it
+	d, res := UpdateFeatures(c.in, featureRequest(image.FeatureELRVersion, 1, upgradeOnly))
+	wantError(t, "enable ELR", res.ErrorCode, res.ErrorMessage, errcode.None, "")
+	c.fold(d.Records...)
+	c.mustCreate(newTopic("t", 1, 3))
+	if got := minInSyncReplicas(c.im, c.in.Settings, "t"); got != 1 {
+		t.Errorf("the new topic has min.insync.replicas=%d, want the cluster's 1", got)
+	}
+}
