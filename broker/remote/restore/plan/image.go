@@ -84,6 +84,7 @@ func (p *Plan) Image(m *format.Metadata, secrets format.Records, users []*record
 	ids := record.NewProducerIDsRecord()
 	ids.BrokerID, ids.BrokerEpoch, ids.NextProducerID = -1, kafka.NoBrokerEpoch, next+jump*producerBlock
 	records := slices.Concat(slices.Collect(retained(old, users)), p.brokers(), p.topics(old), defaults(old, m), []record.Record{ids})
+	records = append(records, p.defaultReplication(old)...)
 	records = append(records, format.RestoredRecord(p.Source.ID))
 	for _, u := range users {
 		records = append(records, u)
