@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"regexp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +12,10 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
+
+// groupCoordinatorClientID matches the client ID with which a group coordinator requests the high watermarks for offset commits. It sends a consumer's
+// request, because a replica would get the log end offset.
+var groupCoordinatorClientID = regexp.MustCompile(`^broker-\d+-groups$`)
 
 // listOffsets handles ListOffsets (key 2, versions 1 to 11; KafkaApis.handleListOffsetRequest).
 //
@@ -25,12 +30,13 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
 	var remote []replica.OffsetLookup
+	fromCoordinator := c.ClientID != nil && groupCoordinatorClientID.MatchString(*c.ClientID) && c.mayReplicate()
 	duplicate, reported := duplicatePartitions(req), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		out := kmsg.ListOffsetsResponseTopic{Topic: requested.Topic}
 		out.Partitions = make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(requested.Partitions))
-		allowed := c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) ||
+		allowed := fromCoordinator || c.mayTopic(kmsg.ACLOperationDescribe, requested.Topic) ||
 			(req.ReplicaID >= 0 || req.ReplicaID == replica.DebuggingReplicaID) && c.mayReplicate()
 		for _, p := range requested.Partitions {
 			if reported[partitionOf(requested.Topic, p.Partition)] {
