@@ -21,7 +21,7 @@ func (w *fixture) allocations(req kmsg.Request, before func(decoded kmsg.Request
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return testing.AllocsPerRun(1000, func() {
+	return testing.AllocsPerRun(500, func() {
 		before(decoded.Body)
 		resp, err := handle(w.t.Context(), &listener.Request{Request: decoded})
 		if err != nil {

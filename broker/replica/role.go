@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
@@ -10,8 +12,8 @@ import (
 // coreState converts a partition's state in an image into the input for the leader core.
 func (ps *Partitions) coreState(a assignment, im *image.Image, minISR int) core.State {
 	s := core.State{
-		LeaderEpoch: a.state.LeaderEpoch, PartitionEpoch: a.state.PartitionEpoch, ISR: a.state.ISR, Adding: len(a.state.Adding), MinISR: minISR,
-		Interim: ps.interim(im),
+		LeaderEpoch: a.state.LeaderEpoch, PartitionEpoch: a.state.PartitionEpoch, ISR: a.state.ISR, Adding: len(a.state.Adding),
+		MinISR: min(minISR, establishedReplicas(a.state)), Interim: ps.interim(im),
 	}
 	s.Replicas = make([]core.Replica, len(a.state.Replicas))
 	for i, id := range a.state.Replicas {
@@ -25,6 +27,18 @@ func (ps *Partitions) coreState(a assignment, im *image.Image, minISR int) core.
 		s.Replicas[i] = r
 	}
 	return s
+}
+
+// establishedReplicas counts the replicas except those that a reassignment is adding and that have no complete copy. Writes must not wait for such a copy.
+// An eligible leader replica counts, because it stays eligible only if nothing is committed without it.
+func establishedReplicas(p *image.Partition) int {
+	count := len(p.Replicas)
+	for _, id := range p.Adding {
+		if !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) {
+			count--
+		}
+	}
+	return count
 }
 
 // applyRole makes the partition a leader or a follower, as the image specifies.
