@@ -28,7 +28,7 @@ type spanKey struct {
 }
 
 // Every record of a transactional ID contains its history, at 10 to 20 bytes per span and 16 bytes per change of topic. The history has the spans of
-// the last transaction and earlierSpans others, but at most maxSpans, which keeps the record far below max.message.bytes.
+// the last transaction and earlierSpans others, but at most maxSpans, which keeps the record far below the default max.message.bytes.
 const (
 	earlierSpans = 32
 	maxSpans     = 4096

@@ -8,6 +8,7 @@ import (
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/batch"
 )
 
 // keyTransaction is the only key type in __transaction_state. It is stored in the first two bytes of a key.
@@ -26,9 +27,25 @@ func key(id string) []byte {
 // writes it to confirm its leadership.
 func NoopRecord() logcore.Record { return logcore.Record{Key: key("")} }
 
-// record encodes the entry for the given level of transaction.version.
-func (e *entry) record(level int16) logcore.Record {
-	return logcore.Record{Key: key(e.id), Value: e.value(level)}
+// batchOverhead is an upper bound for the bytes that a batch of one record has in addition to the key and value.
+const batchOverhead = batch.HeaderSize + 32
+
+// record encodes the entry for the given level of transaction.version. A transaction whose record is too large could never complete, so record omits
+// the starts and then the oldest outcomes until the record fits in a batch of maxBatch bytes. They matter only after a log has lost records.
+func (e *entry) record(level int16, maxBatch int) logcore.Record {
+	r, stored := logcore.Record{Key: key(e.id), Value: e.value(level)}, *e
+	for batchOverhead+len(r.Key)+len(r.Value) > maxBatch {
+		switch {
+		case len(stored.starts) > 0:
+			stored.starts = nil
+		case len(stored.history) > 0:
+			stored.history = stored.history[:len(stored.history)/2]
+		default:
+			return r
+		}
+		r.Value = stored.value(level)
+	}
+	return r
 }
 
 // value encodes the entry as Apache Kafka 4.3 does (TransactionLog.valueToBytes). Version 0 omits the history and the starts.

@@ -180,7 +180,7 @@ func (t *step) fired(timer logcore.Timer) {
 func (t *step) save(e *entry) {
 	e.at = t.end
 	t.entries.Set(e.id, e)
-	t.write(e.record(t.world.Version))
+	t.write(e.record(t.world.Version, t.env.MaxBatch))
 }
 
 func (t *step) write(r logcore.Record) {

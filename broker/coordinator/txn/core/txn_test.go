@@ -271,7 +271,7 @@ func (w *world) setEpoch(epoch int16) Producer {
 	next.at, next.current.Epoch, next.last = w.state.end, epoch, noEpoch
 	w.state.entries.Set("x", next)
 	w.state.end++
-	w.log = append(w.log, next.record(w.config.Version))
+	w.log = append(w.log, next.record(w.config.Version, w.maxBatch))
 	return next.current
 }
 

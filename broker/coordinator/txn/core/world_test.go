@@ -16,6 +16,7 @@ type world struct {
 	t         testing.TB
 	state     *state
 	config    World
+	maxBatch  int
 	nowMs     int64
 	aheadMs   int64 // how far the wall clock is ahead of the confirmed time
 	log       []logcore.Record
@@ -29,13 +30,13 @@ type world struct {
 
 func newWorld(t testing.TB, version int16) *world {
 	return &world{
-		t: t, state: New().(*state), config: World{Version: version, ExpirationMs: 100_000, ExpiryCheckMs: 10_000}, nowMs: 1000,
+		t: t, state: New().(*state), config: World{Version: version, ExpirationMs: 100_000, ExpiryCheckMs: 10_000}, nowMs: 1000, maxBatch: 1 << 20,
 		timers: map[logcore.Timer]int64{}, waiting: map[logcore.Token]bool{}, responses: map[logcore.Token]Result{}, fresh: 7,
 	}
 }
 
 func (w *world) env() logcore.Env {
-	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, UnconfirmedMs: w.aheadMs, World: &w.config, MaxBatch: 1 << 20}
+	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, UnconfirmedMs: w.aheadMs, World: &w.config, MaxBatch: w.maxBatch}
 }
 
 // step handles an event and applies its effects, but only queues its tasks.
