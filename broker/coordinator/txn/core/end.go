@@ -134,16 +134,17 @@ func (t *step) prepare(e *entry, commit bool, version int16, fresh kafka.Produce
 	next.version, next.updateMs = version, t.env.WallMs
 	t.save(next)
 	t.stop(timeoutTimer, e.id)
-	t.requestMarkers(next)
+	t.requestMarkers(next, nil)
 	return next
 }
 
-// requestMarkers issues the marker task for a prepared transaction, or completes the transaction if it has no partitions.
-func (t *step) requestMarkers(e *entry) {
+// requestMarkers issues the marker task for a prepared transaction, or completes the transaction if it has no partitions. starts is
+// Markers.Starts.
+func (t *step) requestMarkers(e *entry, starts Starts) {
 	if len(e.partitions) == 0 {
 		t.complete(e, nil)
 	} else {
-		t.out.Tasks = append(t.out.Tasks, e.markers())
+		t.out.Tasks = append(t.out.Tasks, e.markers(starts))
 	}
 }
 
@@ -154,10 +155,10 @@ func epochAfter(epoch int16) int16 {
 	return min(epoch, maxEpoch-1) + 1
 }
 
-func (e *entry) markers() Markers {
+func (e *entry) markers(starts Starts) Markers {
 	return Markers{
 		TransactionalID: e.id, Decision: e.at, Producer: e.current, Commit: e.state == kmsg.TransactionStatePrepareCommit,
-		Version: e.version, Partitions: e.partitions, earlier: e.history,
+		Version: e.version, Partitions: e.partitions, Starts: starts, earlier: e.history,
 	}
 }
 

@@ -50,7 +50,7 @@ func (t *step) resolve(token logcore.Token, q Resolve) {
 		}
 	}
 	t.save(next)
-	t.requestMarkers(next)
+	t.requestMarkers(next, next.starts)
 	t.respond(token, Result{Producer: next.successor()})
 }
 

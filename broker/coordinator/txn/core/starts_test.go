@@ -48,3 +48,15 @@ func TestRecordsFitInALowMaxMessageBytes(t *testing.T) {
 		t.Error("the last record has none of the outcomes that would fit")
 	}
 }
+
+// The corrupt records may include the producer's next transaction, which the markers of the earlier decision must not commit.
+func TestResolvedCommitSendsItsStarts(t *testing.T) {
+	w := newWorld(t, 1)
+	p := w.submit(initialized(NoProducer)).Producer
+	want := w.prepareCommit(p, 1, 7)[0]
+	w.lose()
+	w.submit(Resolve{Producer: p, Fresh: noProducer})
+	if got := w.tasks[0].(Markers).Starts[want.TopicPartition]; got != want {
+		t.Errorf("got the start %+v, want %+v", got, want)
+	}
+}

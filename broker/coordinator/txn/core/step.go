@@ -150,9 +150,7 @@ func (t *step) resume() {
 		switch {
 		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
-			task := e.markers()
-			task.Starts = e.starts
-			t.out.Tasks = append(t.out.Tasks, task)
+			t.out.Tasks = append(t.out.Tasks, e.markers(e.starts))
 		case e.open() && t.env.ConfirmedMs() == 0: // Before the first confirmation, the time may come from any node's fast clock.
 			t.startTimeout(e, int64(e.timeoutMs))
 		case e.open():
