@@ -16,6 +16,10 @@ type guardedWrite struct {
 	code errcode.Code
 }
 
+// retryWrite is the code of a write whose partition has changed during the verification. Every client retries after the errors that it is translated
+// to, whereas CONCURRENT_TRANSACTIONS makes some clients abort a transaction whose offsets they were committing.
+const retryWrite = errcode.CoordinatorLoadInProgress
+
 // joinTransaction verifies that writes belong to the transaction of add, whose partitions it fills in. If another transaction of the producer is still
 // open in a partition, joinTransaction ends it, so that one marker never ends both.
 func (h *Handlers) joinTransaction(ctx context.Context, add txncore.Add, writes []guardedWrite) {
@@ -69,7 +73,7 @@ func (h *Handlers) settleOpen(ctx context.Context, add txncore.Add, writes []*gu
 			asking = append(asking, w)
 			q.Reports = append(q.Reports, open)
 		case sameEpoch:
-			w.code = errcode.ConcurrentTransactions
+			w.code = retryWrite
 		}
 	}
 	if len(asking) == 0 {
@@ -83,11 +87,11 @@ func (h *Handlers) settleOpen(ctx context.Context, add txncore.Add, writes []*gu
 		now, err := h.findTransaction(open.TopicPartition, add.Producer.ID)
 		switch {
 		case err != nil || now.Transaction != open.Transaction: // The finding is outdated.
-			asking[i].code = errcode.ConcurrentTransactions
+			asking[i].code = retryWrite
 		case open.Outcome == txncore.Undecided:
 			asking[i].code = finding.Code
 		case !h.endUnmarked(ctx, add, open), sameEpoch: // A marker with the write's epoch has invalidated its guard, so the producer must retry.
-			asking[i].code = errcode.ConcurrentTransactions
+			asking[i].code = retryWrite
 		}
 	}
 }
