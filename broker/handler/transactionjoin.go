@@ -21,7 +21,7 @@ type guardedWrite struct {
 const retryWrite = errcode.CoordinatorLoadInProgress
 
 // joinTransaction verifies that writes belong to the transaction of add, whose partitions it fills in. If another transaction of the producer is still
-// open in a partition, joinTransaction ends it, so that one marker never ends both.
+// open in a partition, joinTransaction ends it, so that one marker does not end both. That needs a coordinator that stores outcomes.
 func (h *Handlers) joinTransaction(ctx context.Context, add txncore.Add, writes []guardedWrite) {
 	if add.Version < 2 {
 		add.Starts = h.nextStarts(writes)
@@ -88,12 +88,26 @@ func (h *Handlers) settleOpen(ctx context.Context, add txncore.Add, writes []*gu
 		switch {
 		case err != nil || now.Transaction != open.Transaction: // The finding is outdated.
 			asking[i].code = retryWrite
+		case finding.Unknown && finding.Code == errcode.None && !sameEpoch:
+			h.adopt(add, open)
 		case open.Outcome == txncore.Undecided:
 			asking[i].code = finding.Code
 		case !h.endUnmarked(ctx, add, open), sameEpoch: // A marker with the write's epoch has invalidated its guard, so the producer must retry.
 			asking[i].code = retryWrite
 		}
 	}
+}
+
+// adopt lets a write continue a transaction whose coordinator stores no outcomes, as Apache Kafka's leaders do. An abort could discard committed
+// records even though no log has lost any, because Apache Kafka skips the marker of a partition without a leader (KAFKA-20734).
+func (h *Handlers) adopt(add txncore.Add, open txncore.Report) {
+	p, err := h.cfg.Replicas.Lookup(open.TopicPartition)
+	if err != nil { // The append reports the error.
+		return
+	}
+	p.Log().Producers().Adopt(add.Producer.ID, open.Transaction)
+	h.cfg.Log.Warn("a transaction has no marker, and will end with the next one", "transactional_id", add.TransactionalID,
+		"partition", open.TopicPartition.String(), "producer_id", int64(add.Producer.ID), "producer_epoch", open.Epoch, "first_offset", int64(open.First))
 }
 
 // endUnmarked appends the marker of a transaction that the coordinator will not mark, and reports whether it did. It need not wait for the replicas of a

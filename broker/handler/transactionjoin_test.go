@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
 
@@ -41,6 +42,38 @@ func TestOffsetsAreRetriedIfTheLeaderChangesDuringAnInquiry(t *testing.T) {
 	for _, want := range []errcode.Code{errcode.CoordinatorLoadInProgress, errcode.NotCoordinator} {
 		if got := code(send[*kmsg.TxnOffsetCommitResponse](w, 5, req).Topics[0].Partitions[0].ErrorCode); got != want {
 			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+// answering is a coordinator with a fixed finding.
+type answering struct {
+	transactions
+	finding txncore.Finding
+}
+
+func (a *answering) Inquire(context.Context, txncore.Inquiry) []txncore.Finding {
+	return []txncore.Finding{a.finding}
+}
+
+// Apache Kafka's coordinator may have committed a transaction without sending its marker, so only a coordinator that stores outcomes causes an abort.
+func TestHigherEpochAbortsOnlyIfTheCoordinatorHasNoDecision(t *testing.T) {
+	for unknown, wantFirst := range map[bool]kafka.Offset{true: 0, false: 2} {
+		w := newFixture(t, func(cfg *Config) { cfg.Transactions = &answering{finding: txncore.Finding{Unknown: unknown}} })
+		w.publish(topic("a"), partition("a", 0, self))
+		for epoch := range int16(2) {
+			b := batch.NewBuilder(batch.Compression{})
+			b.SetProducer(7, epoch, 0, true)
+			b.Add(1_700_000_000_000, nil, []byte("x"))
+			req := produceTo("a", 0, b.AppendTo(nil, 0, kafka.NoEpoch))
+			req.TransactionID = kmsg.StringPtr("x")
+			if p := w.produce(12, req); p.ErrorCode != 0 {
+				t.Fatalf("unknown=%t: the batch of epoch %d failed with %v", unknown, epoch, code(p.ErrorCode))
+			}
+		}
+		open, err := w.handlers.findTransaction(kafka.TopicPartition{Topic: "a"}, 7)
+		if err != nil || open.Epoch != 1 || open.First != wantFirst {
+			t.Errorf("unknown=%t: got the open transaction %+v and error %v, want epoch 1 from offset %d", unknown, open, err, wantFirst)
 		}
 	}
 }

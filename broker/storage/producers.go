@@ -104,6 +104,13 @@ func (p *Producers) Transaction(id kafka.ProducerID) producer.Transaction {
 	return t
 }
 
+// Adopt lets the producer's batch that is being verified continue an open transaction of an earlier epoch.
+func (p *Producers) Adopt(id kafka.ProducerID, t producer.Transaction) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.state.Adopt(id, t)
+}
+
 // CoordinatorEpoch returns the lowest coordinator epoch that a producer's next marker may have.
 func (p *Producers) CoordinatorEpoch(id kafka.ProducerID) int32 {
 	p.mu.Lock()

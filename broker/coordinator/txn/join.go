@@ -148,7 +148,8 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 			case !ok:
 				code = errcode.CoordinatorNotAvailable
 			}
-			q.findings[i] = core.Finding{Code: code, Outcome: outcomes[q.TransactionalID][p].Outcome}
+			found, answered := outcomes[q.TransactionalID][p]
+			q.findings[i] = core.Finding{Code: code, Outcome: found.Outcome, Unknown: !answered}
 		}
 	}
 	return nil

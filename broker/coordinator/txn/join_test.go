@@ -154,3 +154,21 @@ func TestJoinWaitsForACoordinatorHandover(t *testing.T) {
 		}
 	})
 }
+
+// The fake brokers ignore tagged fields, as Apache Kafka and release 0.10.0 do. Their silence must not count as a missing decision.
+func TestInquiryThatTheCoordinatorIgnores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, Topic: 1})
+		o, other := c.coordinator(memlog.New(t)), c.broker(2)
+		defer o.Close()
+		defer other.Close()
+		c.txnCoordinator = o
+		q := core.Inquiry{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Reports: []core.Report{{TopicPartition: kafka.TopicPartition{Topic: "a"}}}}
+		q.Reports[0].Epoch = q.Producer.Epoch - 1
+		for by, want := range map[*Coordinator]core.Finding{o: {}, other: {Unknown: true}} {
+			if got := by.Inquire(t.Context(), q)[0]; got != want {
+				t.Errorf("broker %d: got %+v, want %+v", by.cfg.Self, got, want)
+			}
+		}
+	})
+}

@@ -31,6 +31,8 @@ type guarded struct {
 	// first is the batch with the lowest sequence number seen so far. If a later batch were appended before it, it would be permanently out of order.
 	first   GuardRequest
 	sinceMs int64
+	// adopted is the open transaction of an earlier epoch that the verified batch may continue (Adopt), or nil.
+	adopted *Transaction
 }
 
 const (

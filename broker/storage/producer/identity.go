@@ -50,10 +50,20 @@ func (s *State) checkEnds(id kafka.ProducerID, transactionVersion int16) error {
 	return nil
 }
 
+// Adopt lets the batch that is being verified continue t, which is an open transaction of an earlier epoch. The next marker then ends both.
+func (s *State) Adopt(id kafka.ProducerID, t Transaction) {
+	if g := s.guarded[id]; g != nil {
+		g.adopted = &t
+	}
+}
+
 // checkOlderEnded rejects a verified batch while a transaction of an earlier epoch is open, because the next marker would end both. The producer
 // retries after this error, and the leader ends the older transaction when it verifies the retry.
 func (s *State) checkOlderEnded(u *update, v batch.View) error {
 	if s.pending.guard == 0 || u.TransactionFirst == kafka.NoOffset || v.ProducerEpoch() == u.Epoch {
+		return nil
+	}
+	if g := s.guarded[u.ID]; g != nil && g.adopted != nil && g.adopted.First == u.TransactionFirst {
 		return nil
 	}
 	return errcode.New(errcode.NotEnoughReplicas, "producer %d sent epoch %d while its transaction of epoch %d from offset %d is open",

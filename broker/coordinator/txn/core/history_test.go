@@ -76,11 +76,14 @@ func TestHistoryIsLimited(t *testing.T) {
 	}
 }
 
-// A coordinator that runs Apache Kafka or release 0.10.0 sends no outcome, so the leader aborts an earlier epoch and continues the current one.
+// Without a decision, the leader aborts an earlier epoch and continues the current one. It ends nothing if the coordinator has ignored the report.
 func TestSettleWithoutAnOutcome(t *testing.T) {
 	for epoch, want := range []Outcome{Undecided, Aborted} {
 		if got := (Finding{}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != want {
 			t.Errorf("batch of epoch %d: got outcome %d, want %d", epoch, got, want)
+		}
+		if got := (Finding{Unknown: true}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != Undecided {
+			t.Errorf("batch of epoch %d: got outcome %d for a transaction that may have been committed", epoch, got)
 		}
 	}
 }

@@ -114,15 +114,17 @@ func (q Inquiry) Verification() Add {
 type Finding struct {
 	// Code is the result of verifying that the partition is part of the producer's ongoing transaction.
 	Code errcode.Code
-	// Outcome is the coordinator's decision for the reported transaction. Apache Kafka and release 0.10.0 never send one.
+	// Outcome is the coordinator's decision for the reported transaction.
 	Outcome Outcome
+	// Unknown is true if the coordinator has ignored the report, as Apache Kafka and release 0.10.0 do. The transaction may then have been committed.
+	Unknown bool
 }
 
 // Settle returns the outcome with which a leader ends the open transaction before it appends a batch of the given epoch. Undecided means that the
 // transaction stays open: the batch continues it, or is rejected with Code.
 func (f Finding) Settle(open Report, epoch int16) Outcome {
 	// The coordinator verifies an epoch only after it has completed all earlier transactions, so no marker will come for this one.
-	if f.Outcome == Undecided && f.Code == errcode.None && open.Epoch < epoch {
+	if f.Outcome == Undecided && !f.Unknown && f.Code == errcode.None && open.Epoch < epoch {
 		return Aborted
 	}
 	return f.Outcome
