@@ -183,14 +183,16 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 		} else {
 			text, _ = l.fallback(k)
 		}
-		if k.Name == flushMessages && !set {
-			v, _ := l.Topic(configs, k.Name)
-			text = v.String()
-		}
 		if len(k.Fallback) > 0 {
 			e.Synonyms = append(e.Synonyms, l.synonyms(k.Fallback[0].Name, e.Sensitive)...)
 		} else if own == FromGroup {
 			e.Synonyms = append(e.Synonyms, Synonym{k.Name, visibleValue(k.Default.Text, e.Sensitive), FromDefault})
+		}
+		if k.Name == flushMessages && !set {
+			v, source := l.Topic(configs, k.Name)
+			if text = v.String(); source == FromDefault { // The default depends on the other flush configs.
+				e.Synonyms[0].Value = new(text)
+			}
 		}
 		e.Value, e.Source = visibleValue(text, e.Sensitive), FromDefault
 		if len(e.Synonyms) > 0 {
