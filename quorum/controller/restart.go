@@ -71,8 +71,12 @@ func (c *partitionChange) needsWitness(id kafka.BrokerID) bool {
 }
 
 // witnessed reports whether a member of the ELR is online together with another replica. The best of their logs then has every committed record, even if
-// one disk has lost some, provided that both replicas were in sync. No witness is needed if no other replica can return.
+// one disk has lost some, provided that both replicas were in sync. No witness is needed if no other replica can return with those records.
 func (c *partitionChange) witnessed(img *image.Image, part *image.Partition) bool {
 	online := len(part.Replicas) - len(c.unavailable(part.Replicas))
-	return slices.ContainsFunc(part.ELR, c.mayLead) && (online >= 2 || len(c.awaited(img, part)) == 0)
+	mayTestify := func(id kafka.BrokerID) bool {
+		firstCopy := slices.Contains(part.Adding, id) && !slices.Contains(part.ELR, id) && !slices.Contains(part.LastKnownELR, id)
+		return img.Broker(id) != nil && !firstCopy
+	}
+	return slices.ContainsFunc(part.ELR, c.mayLead) && (online >= 2 || !slices.ContainsFunc(c.awaited(img, part), mayTestify))
 }

@@ -76,3 +76,13 @@ func TestAfterAPowerLossTheOnlyReplicaNeedsNoWitness(t *testing.T) {
 		t.Errorf("got %s, want leader 1", partitionText(p))
 	}
 }
+
+func TestAfterAPowerLossAnUnregisteredBrokerIsNoWitness(t *testing.T) {
+	s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+	for _, id := range []int32{1, 2} {
+		d, _ := UnregisterBroker(s.in, &kmsg.UnregisterBrokerRequest{BrokerID: id})
+		s.follow(d)
+	}
+	s.bootFlushed(3, protocol.FlushedLogs{Rebooted: true})
+	s.wantLeader(3)
+}
