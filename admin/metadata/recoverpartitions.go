@@ -179,7 +179,7 @@ func (p *RecoveryPlan) partition(old *record.PartitionRecord) (*record.Partition
 	}
 	key := logKey{old.TopicID, old.PartitionID}
 	next, outcome, inDoubt := p.brokerStates.Partition(old, minISR, p.ends[key])
-	return next, outcome, inDoubt || p.unplacedLosses[key] >= max(1, minISR)
+	return next, outcome, inDoubt || p.unplacedLosses[key] >= max(1, min(minISR, len(old.Replicas)-len(old.AddingReplicas)))
 }
 
 // minISROf returns a topic's min.insync.replicas according to the metadata. A value that is set only in server.properties counts as 1, which puts

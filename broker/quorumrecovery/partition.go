@@ -84,7 +84,7 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		inSync = slices.DeleteFunc(slices.Clone(old.EligibleLeaderReplicas), isGone)
 	}
 	gone := len(old.Replicas) - len(left)
-	inDoubt = gone >= max(1, minISR)
+	inDoubt = gone >= max(1, min(minISR, len(old.Replicas)-len(old.AddingReplicas))) // The leader does not wait for replicas that are being added.
 	stopped := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { return b.Stopped[id] })
 	ahead := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { return b.Ahead[id] })
 	silent := slices.ContainsFunc(left, func(id kafka.BrokerID) bool { _, reported := ends[id]; return !reported && !b.Stopped[id] })
