@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
@@ -62,6 +63,10 @@ func (m *Move) copyChunk() (int, error) {
 	if gap, ok := future.Gap(); ok { // The copy must not replace the intact log, so the move ends.
 		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", r.p.Name(), gap, logdirs.ErrNoLog)
 		return 0, errors.Join(lost, r.dirs.StrayFuture(r.p.Name()))
+	}
+	if c := future.Config(); c.FlushMessages == 1 { // No acknowledgment depends on the copy, and the swap flushes it.
+		c.FlushMessages = math.MaxInt64
+		future.SetConfig(c)
 	}
 	if err := m.align(l, future); err != nil {
 		return 0, err

@@ -130,7 +130,7 @@ func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
 	defer dir.writing.Unlock()
 	offsets := d.offsets(dir, checkpoint.RecoveryPoint)
 	offsets[e.partition] = min(to, max(offsets[e.partition], 0))
-	return d.writeOffsets(dir, checkpoint.RecoveryPoint, offsets, true)
+	return d.writeOffsets(dir, checkpoint.RecoveryPoint, offsets, false) // Concurrent truncations share one write.
 }
 
 // saveStart writes the log start offset checkpoint of the directory that contains a partition.
