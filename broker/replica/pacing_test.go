@@ -59,6 +59,9 @@ func TestPauseEndsWhenThePartitionNeedsTheReplica(t *testing.T) {
 				w, p := newMove(t), partition("a", 0, c.replicas...)
 				count(t, w.follow(other, oneBatch("a", 0)).Records)
 				p.ISR, p.AddingReplicas, p.PartitionEpoch = c.isr, c.adding, 1
+				if c.minISR == "2" { // A replica that is being added counts toward the minimum only if it is eligible.
+					p.EligibleLeaderReplicas = c.adding
+				}
 				w.publish(p, &record.ConfigRecord{ResourceType: 2, ResourceName: "a", Name: "min.insync.replicas", Value: &c.minISR})
 				if got := count(t, w.follow(other, oneBatch("a", 10)).Records); got != c.want {
 					t.Errorf("got %d records, want %d", got, c.want)
