@@ -109,6 +109,7 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 // TestAnUnprovenRestartVouchesOnlyForFlushedTopics checks what the controllers learn, and whether the broker may serve until then.
 func TestAnUnprovenRestartVouchesOnlyForFlushedTopics(t *testing.T) {
 	const none = kafka.NoBrokerEpoch
+	all := &protocol.FlushedLogs{Epoch: 50}
 	remount := func(f *Directory) { f.Place.Mount++ }
 	lazy := func(f *Directory) { remount(f); f.Record.Unflushed.Topics = []string{"lazy"} }
 	for name, test := range map[string]struct {
@@ -117,11 +118,11 @@ func TestAnUnprovenRestartVouchesOnlyForFlushedTopics(t *testing.T) {
 		flushed  *protocol.FlushedLogs
 		interim  bool
 	}{
-		"another mount or namespace": {remount, 50, nil, true},
-		"no unique mount IDs":        {func(f *Directory) { f.Place.Mount, f.Record.Place.Mount = 0, 0 }, 50, nil, true},
+		"another mount or namespace": {remount, 50, all, true},
+		"no unique mount IDs":        {func(f *Directory) { f.Place.Mount, f.Record.Place.Mount = 0, 0 }, 50, all, true},
 		"a topic has opted out":      {lazy, none, &protocol.FlushedLogs{Epoch: 50, Except: []string{"lazy"}}, true},
 		"the topics are unknown":     {func(f *Directory) { remount(f); f.Record.Unflushed.All = true }, none, nil, false},
-		"during a shutdown":          {func(f *Directory) { remount(f); f.Record.ShutdownRequested = true }, 50, nil, false},
+		"during a shutdown":          {func(f *Directory) { remount(f); f.Record.ShutdownRequested = true }, 50, all, false},
 		"reboot":                     {func(f *Directory) { f.Place.Boot = "boot-2" }, none, &protocol.FlushedLogs{Epoch: 50, Rebooted: true}, false},
 		"a reboot is not forgotten": {
 			func(f *Directory) { remount(f); f.Record.Epoch, f.Record.Doubt = none, Rebooted }, none, &protocol.FlushedLogs{Epoch: 30, Rebooted: true}, false,

@@ -11,9 +11,12 @@ import (
 // Apache Kafka's controllers lack, unless it has rebooted.
 func (s Start) Report(req *kmsg.BrokerRegistrationRequest) {
 	req.PreviousBrokerEpoch = int64(s.Previous)
-	if s.Doubt == Rebooted || s.Doubt != NoDoubt && len(s.Unflushed.Topics) > 0 {
+	if s.Doubt == NoDoubt {
+		return
+	}
+	protocol.SetFlushedLogs(req, protocol.FlushedLogs{Epoch: s.Previous, Rebooted: s.Doubt == Rebooted, Except: s.Unflushed.Topics})
+	if s.Doubt == Rebooted || len(s.Unflushed.Topics) > 0 {
 		req.PreviousBrokerEpoch = int64(kafka.NoBrokerEpoch)
-		protocol.SetFlushedLogs(req, protocol.FlushedLogs{Epoch: s.Previous, Rebooted: s.Doubt == Rebooted, Except: s.Unflushed.Topics})
 	}
 }
 

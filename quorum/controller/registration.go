@@ -74,7 +74,7 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 	// On a combined node, the broker runs in the same process as this controller. An existing registration with another incarnation ID therefore belongs
 	// to an earlier process, which cannot still be running.
 	own := existing != nil && in.Settings.Combined && kafka.NodeID(existing.ID) == in.Settings.NodeID
-	if existing != nil && existing.IncarnationID != kafka.UUID(req.IncarnationID) && !own &&
+	if existing != nil && existing.IncarnationID != kafka.UUID(req.IncarnationID) && !own && !provesExit(existing, req) &&
 		sessionValid(in, existing) && !replacesBeforeExpiry(in, existing, directoryIDs(req.LogDirs)) {
 		return errcode.New(errcode.DuplicateBrokerRegistration, "Another broker is registered with broker id %d. If the broker was recently restarted, this "+
 			"resolves itself when the session of its previous process expires.", req.BrokerID)

@@ -39,6 +39,13 @@ func restartOf(previous *image.Broker, req *kmsg.BrokerRegistrationRequest) rest
 	return r
 }
 
+// provesExit reports whether a registration shows that the previous incarnation has exited, so that its session need not expire. A broker that has not
+// rebooted holds the locks of the very files that the previous process wrote. After a reboot, the machine could be a clone of one that still runs.
+func provesExit(previous *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
+	flushed, ok := protocol.FlushedLogsIn(req)
+	return ok && !flushed.Rebooted && flushed.Epoch == previous.Epoch
+}
+
 // restarted removes a new incarnation of a broker from every ISR. A replica that may have lost records also leaves the ELR (handleBrokerShutdown).
 func (p *partitionPass) restarted(id kafka.BrokerID, r restart) {
 	for _, member := range []func(*image.Partition) bool{inISR(id), inELR(id)} {

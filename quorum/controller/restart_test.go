@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
+	"kvorum/protocol/errcode"
 )
 
 // bootFlushed starts a broker that did not shut down cleanly, with a statement about its previous epoch.
@@ -85,4 +86,16 @@ func TestAfterAPowerLossAnUnregisteredBrokerIsNoWitness(t *testing.T) {
 	}
 	s.bootFlushed(3, protocol.FlushedLogs{Rebooted: true})
 	s.wantLeader(3)
+}
+
+func TestOnlyARestartWithoutARebootReplacesALiveSession(t *testing.T) {
+	for rebooted, want := range map[bool]errcode.Code{false: errcode.None, true: errcode.DuplicateBrokerRegistration} {
+		s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+		s.bootClean(3)
+		req := s.registration(3, 0xee)
+		protocol.SetFlushedLogs(req, protocol.FlushedLogs{Epoch: s.in.Image.Broker(3).Epoch, Rebooted: rebooted})
+		if got := errcode.Code(s.register(req).ErrorCode); got != want {
+			t.Errorf("rebooted is %t: got %v, want %v", rebooted, got, want)
+		}
+	}
 }
