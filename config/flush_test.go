@@ -36,6 +36,10 @@ func TestFlushMessagesFollowsTheMostSpecificFlushConfig(t *testing.T) {
 			t.Errorf("%s: flush.messages is %d, want %d", name, got.Int, c.want)
 		}
 		entries := l.DescribeTopic(c.topic)
+		listed := slices.ContainsFunc(entries, func(e Entry) bool { return e.Name == FlushBeforeAck })
+		if set := c.topic[FlushBeforeAck] != "" || c.cluster[LogFlushBeforeAck] != ""; listed != set {
+			t.Errorf("%s: %s is listed: %t", name, FlushBeforeAck, listed)
+		}
 		described := entries[slices.IndexFunc(entries, func(e Entry) bool { return e.Name == "flush.messages" })]
 		if *described.Value != strconv.FormatInt(c.want, 10) {
 			t.Errorf("%s: flush.messages is described as %s, want %d", name, *described.Value, c.want)

@@ -173,7 +173,7 @@ func (l Layers) describe(keys []Key, own Source, configs map[string]string) []En
 	for i := range keys {
 		k := &keys[i]
 		text, set := configs[k.Name]
-		if !set && !k.alwaysDescribed() {
+		if !set && !k.alwaysDescribed() && !l.inheritsDynamically(k) {
 			continue
 		}
 		e := Entry{Name: k.Name, Type: k.Type, Sensitive: k.Sensitive(), Doc: k.Description()}
@@ -319,6 +319,12 @@ func (l Layers) synonyms(name string, sensitive bool) []Synonym {
 
 // alwaysDescribed reports whether DescribeConfigs lists the config even if it is not set.
 func (k *Key) alwaysDescribed() bool { return !k.Internal && !k.OnlyIfSet }
+
+// inheritsDynamically reports whether a config that Apache Kafka lacks gets its value from a dynamic broker config.
+func (l Layers) inheritsDynamically(k *Key) bool {
+	_, source := l.fallback(k)
+	return k.OnlyIfSet && (source == FromBroker || source == FromCluster)
+}
 
 // normalize returns the canonical form of a value, such as "true" for " TRUE". It returns an invalid value unchanged, so that the operator can see it.
 // Like Apache Kafka, it also leaves the value of an internal config unchanged.

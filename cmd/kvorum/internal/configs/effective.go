@@ -1,6 +1,7 @@
 package configs
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -24,6 +25,9 @@ func Select(all []cluster.BrokerConfig, keys []string, scope config.Scope, kind 
 	var selected []cluster.BrokerConfig
 	for _, key := range keys {
 		i := slices.IndexFunc(all, func(f cluster.BrokerConfig) bool { return f.Key == key })
+		if _, known := config.Lookup(scope, key); i < 0 && known {
+			return nil, fmt.Errorf("the cluster reports no value for the %s config %s, because it is not set or the brokers do not support it", kind, key)
+		}
 		if i < 0 {
 			return nil, unknownConfigError(scope, kind, key, "")
 		}
