@@ -87,7 +87,7 @@ func changed(k *config.Key) string {
 		"max.connections.per.ip.overrides": "127.0.0.1:9",
 		"log.cleaner.min.cleanable.ratio":  "0.25", "log.cleaner.io.buffer.load.factor": "0.5", "log.cleaner.dedupe.buffer.size": "134217729",
 		"log.cleaner.max.compaction.lag.ms": "1000000", "compression.gzip.level": "5", "compression.lz4.level": "5",
-		"compression.zstd.level": "5", "max.decompressed.message.bytes": "1000000",
+		"compression.zstd.level": "5", "max.decompressed.message.bytes": "1000000", "log.flush.interval.messages": "1000000",
 	}[k.Name]; ok {
 		return value
 	}
