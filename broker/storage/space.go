@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 
+	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 )
 
@@ -48,6 +49,9 @@ func hasSpace(w Writer, s diskspace.Status) bool {
 
 // HasSpaceFor reports whether the log's disk has enough space for w to write the given number of bytes. It makes a system call only near the limit.
 func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
+	if l.options.WAL != nil && bytes <= wal.MaxEntryBytes && l.config.Load().FlushMessages == 1 {
+		bytes *= 2 // The write-ahead log gets a copy.
+	}
 	return l.options.Disk == nil || hasSpace(w, l.options.Disk.RecordWrite(int64(bytes)))
 }
 

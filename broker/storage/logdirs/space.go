@@ -84,13 +84,13 @@ const (
 	freeShare = 8
 )
 
-// canReopen reports whether a log that ran out of disk space can be reopened. dirExists is true if the log has a directory. Such a log is reopened
-// for reads on a monitored disk that is still low on space, because writers are rejected there until space is available.
+// canReopen reports whether a log that ran out of disk space can be reopened. dirExists is true if the log has a directory. A disk with a
+// limit rejects writers while it lacks space, so such a log is reopened there in any case, if only for reads.
 func (d *Dirs) canReopen(dir *directory, dirExists bool) bool {
 	if !dirExists && !dir.hasInodes() {
 		return false
 	}
-	if dir.disk != nil && dir.disk.Status().State != diskspace.Enough {
+	if dir.low() || dir.disk != nil && dir.disk.Status().MinFree > 0 {
 		return true
 	}
 	usage, err := d.o.FS.GetDiskUsage(dir.Path)

@@ -65,12 +65,12 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 	case <-ctx.Done():
 		return
 	}
-	lastMs := d.nowMs()
+	lastMs, drained := d.nowMs(), false
 	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
 		if dir.offline() != nil {
 			return
 		}
-		if dir.low() {
+		if drained = dir.low() || drained && !dir.fitsWAL(); drained {
 			d.walError(dir, dir.wal.Drain())
 			return
 		}
@@ -80,6 +80,13 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 			d.walError(dir, dir.wal.Checkpoint(func(steps int) { d.pauseCheckpoint(ctx, dir, steps) }))
 		}
 	})
+}
+
+// fitsWAL reports whether a monitored disk has the space to resume the write-ahead log. Without that check, the space that a drain has freed would end the
+// shortage, and the next entries would start it again.
+func (dir *directory) fitsWAL() bool {
+	s := dir.disk.Status()
+	return s.Free-s.NeedFree >= min(wal.MaxBytes, s.Total/freeShare)
 }
 
 // pauseCheckpoint waits between two of a checkpoint's flushes, unless the disk needs the space.

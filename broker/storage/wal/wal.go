@@ -21,6 +21,8 @@ const (
 	// A checkpoint is due when the entries fill checkpointFiles files, and no longer pauses at unpacedFiles. At maxFiles, Add declines, which limits the disk
 	// usage and the time for a replay.
 	checkpointFiles, unpacedFiles, maxFiles = 4, 6, 16
+	// MaxBytes is about the most disk space that a WAL uses.
+	MaxBytes = maxFiles * defaultFileBytes
 )
 
 // Options configures a WAL.
