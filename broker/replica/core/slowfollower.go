@@ -17,8 +17,8 @@ const (
 	// A follower leaves the ISR after minSlowSamples consecutive slow evaluations that span slowWindowMs.
 	minSlowSamples = 3
 	slowWindowMs   = 3000
-	// maxFlushMs is the longest flush of a follower that does not count toward its latency. A disk that is slower still is treated like a slow network.
-	maxFlushMs = 1500
+	// A follower whose flushes take slowDiskMs gets slowDiskAllowanceMs, because a segment roll or a new log needs many fsyncs in a row.
+	slowDiskMs, slowDiskAllowanceMs = 50, 10_000
 	// firstHoldDownMs is how long a follower stays out of the ISR after an early removal. The period doubles for each further removal, at most
 	// maxHoldDownDoublings times, until the follower has not been removed for holdDownResetMs.
 	firstHoldDownMs      = 10_000
@@ -100,7 +100,7 @@ func (l *Leader) evaluateSample(nowMs int64) *Proposal {
 }
 
 // slowLimitMs returns the latency from which a follower is slow. A follower outside the leader's rack is compared only with other such followers, because
-// a distant replica is slow by design. So is a replica that flushes to a slow disk: a record can wait for the flush in progress, and then for its own.
+// a distant replica is slow by design. So is a replica that flushes to a slow disk.
 func (l *Leader) slowLimitMs(f *follower, elapsedMs int64) int64 {
 	fastestMs := elapsedMs
 	for _, other := range l.followers {
@@ -108,7 +108,15 @@ func (l *Leader) slowLimitMs(f *follower, elapsedMs int64) int64 {
 			fastestMs = min(fastestMs, other.health.latencyMs)
 		}
 	}
-	return max(l.slowMs, slowRatio*fastestMs) + 2*min(f.health.flushMs, maxFlushMs)
+	return max(l.slowMs, slowRatio*fastestMs) + f.health.diskAllowanceMs()
+}
+
+// diskAllowanceMs returns the latency that the follower's disk explains. A record can wait for the flush in progress, and then for its own.
+func (h *followerHealth) diskAllowanceMs() int64 {
+	if h.flushMs >= slowDiskMs {
+		return slowDiskAllowanceMs
+	}
+	return 2 * h.flushMs
 }
 
 func (l *Leader) recordSlow(f *follower, nowMs int64) {
