@@ -23,7 +23,8 @@ const MinISRKey = "min.insync.replicas"
 
 // storedDefaultMark starts a min.insync.replicas that the controller chose. Every Kafka implementation reads the same number with or without the zeros, and
 // the mark follows the value through ZooKeeper, backups and topic restores. Any controller removes the mark when it stores an explicit value.
-const storedDefaultMark = "00"
+// It is longer than any padding that an operator would type.
+const storedDefaultMark = "000000"
 
 // StoredDefault returns the text with which a default min.insync.replicas is stored as a topic config.
 func StoredDefault(minISR int) string { return storedDefaultMark + strconv.Itoa(minISR) }

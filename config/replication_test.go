@@ -7,7 +7,7 @@ import (
 
 func TestStoredDefaultIsDescribedAsADefault(t *testing.T) {
 	layers := Layers{Cluster: map[string]string{MinISRKey: "1"}}
-	for stored, want := range map[string]Source{StoredDefault(2): FromDefault, "2": FromTopic} {
+	for stored, want := range map[string]Source{StoredDefault(2): FromDefault, "2": FromTopic, "002": FromTopic} {
 		configs := map[string]string{MinISRKey: stored}
 		entries := layers.DescribeTopic(configs)
 		e := entries[slices.IndexFunc(entries, func(e Entry) bool { return e.Name == MinISRKey })]
