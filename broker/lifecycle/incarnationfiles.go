@@ -28,7 +28,7 @@ type IncarnationFiles struct {
 	// start is the identity that the broker started with, or the one that replaced it after a loss.
 	start   incarnation.Start
 	renewed bool
-	// unflushed has the topics that this process does not flush. now.Unflushed also has those of earlier processes.
+	// unflushed has the topics that this process does not flush. now.Unflushed also has the topics that earlier processes did not flush.
 	unflushed incarnation.Unflushed
 }
 

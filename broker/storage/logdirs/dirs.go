@@ -186,7 +186,7 @@ type directory struct {
 
 	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
-	// shared is the file system for the fsyncs that all logs wait for: those of the directory, the inventory and the write-ahead log. They count as
+	// shared is the file system for the fsyncs that all logs wait for, on the directory, the inventory and the write-ahead log. They count as
 	// progress for sharedWait.
 	shared     vfs.FS
 	sharedWait watched.Wait

@@ -61,7 +61,7 @@ func TestOpenTransactionIsVerifiedAgainIfItMayBeAnother(t *testing.T) {
 	}{
 		"next batch":                  {GuardRequest{Producer: 7, Sequence: 1}, false},
 		"next batch, new leader":      {GuardRequest{Producer: 7, Sequence: 1, EpochStart: 1}, true},
-		"sequence numbers start anew": {GuardRequest{Producer: 7}, true},
+		"sequence numbers start over": {GuardRequest{Producer: 7}, true},
 	} {
 		s := New(0, day)
 		must(t, s, Client, data{id: 7, transactional: true}.view())

@@ -29,7 +29,7 @@ func (q *Quorum) Successors(t testing.TB, files ...map[string]string) []*Node {
 			"process.roles": "controller", "node.id": fmt.Sprint(i + 1),
 			"controller.quorum.bootstrap.servers": strings.Join(q.Addresses, ","), "controller.listener.names": "CONTROLLER",
 			"listeners": "CONTROLLER://" + address, "advertised.listeners": "CONTROLLER://" + address,
-			"default.replication.factor": "1", "min.insync.replicas": "1", // New topics remain comparable with those of the old controllers.
+			"default.replication.factor": "1", "min.insync.replicas": "1", // Old and new controllers then create the same topics.
 		}
 		if i < len(files) {
 			maps.Copy(properties, files[i])

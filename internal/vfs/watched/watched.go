@@ -53,7 +53,7 @@ func (w *Wait) end() {
 	w.operation = diskspace.Operation{}
 }
 
-// Through calls f, whose fsyncs count as progress for w but not for the other waits. Those are suspended meanwhile, because f may need several fsyncs.
+// Through calls f, whose fsyncs count as progress for w but not for the other waits. It suspends the other waits, because f may need several fsyncs.
 func (w *Wait) Through(disk *diskspace.Disk, f func() error, others ...*Wait) error {
 	w.Join(disk)
 	defer w.Leave()
