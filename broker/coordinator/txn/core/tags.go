@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol"
 )
 
 // Apache Kafka and release 0.10.0 ignore these tagged fields. docs/internals/design/0032-transaction-markers.md has their layouts.
@@ -18,15 +19,6 @@ const (
 	// tagStarts is a field of the requests that have tagReports, and of a value in __transaction_state.
 	tagStarts = 20032
 )
-
-func tagged(tags *kmsg.Tags, want uint32) (value []byte, found bool) {
-	tags.Each(func(tag uint32, v []byte) {
-		if tag == want {
-			value, found = v, true
-		}
-	})
-	return value, found
-}
 
 // SetReports adds reports to the tagged fields of a request or response. An empty list also sets the field.
 func SetReports(tags *kmsg.Tags, reports []Report) { tags.Set(tagReports, encodeReports(reports)) }
@@ -61,7 +53,7 @@ func ReadReports(tags *kmsg.Tags) (map[kafka.TopicPartition]Report, error) {
 func ReadStarts(tags *kmsg.Tags) (Starts, error) { return readReports(tags, tagStarts) }
 
 func readReports(tags *kmsg.Tags, tag uint32) (map[kafka.TopicPartition]Report, error) {
-	value, found := tagged(tags, tag)
+	value, found := protocol.Tagged(tags, tag)
 	if !found {
 		return nil, nil
 	}
@@ -108,7 +100,7 @@ func (h history) store(tags *kmsg.Tags) {
 
 // loadHistory reads the history from the tagged fields of a record value.
 func loadHistory(tags *kmsg.Tags) (history, error) {
-	value, _ := tagged(tags, tagHistory)
+	value, _ := protocol.Tagged(tags, tagHistory)
 	var h history
 	var topic kafka.TopicID
 	for b := (kbin.Reader{Src: value}); len(b.Src) > 0; {
