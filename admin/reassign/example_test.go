@@ -16,7 +16,7 @@ import (
 func ExampleStart() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 2, kvorumtest.Topics(kvorumtest.Topic{
-		Name: "orders", Records: []*kgo.Record{kgo.StringRecord("tea"), kgo.StringRecord("milk"), kgo.StringRecord("honey")},
+		Name: "orders", Replicas: 1, Records: []*kgo.Record{kgo.StringRecord("tea"), kgo.StringRecord("milk"), kgo.StringRecord("honey")},
 	}))
 	if err != nil {
 		panic(err)
