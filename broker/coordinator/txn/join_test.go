@@ -123,13 +123,19 @@ func TestSupportProbeWithoutControllers(t *testing.T) {
 	})
 }
 
+// startTwoBrokers starts broker 1 as the transaction coordinator, and broker 2 without a partition of Topic. Both are closed when the test ends.
+func startTwoBrokers(t *testing.T, leaders map[string]kafka.BrokerID) (c *cluster, o, other *Coordinator) {
+	c = newCluster(t, leaders)
+	o, other = c.coordinator(memlog.New(t)), c.broker(2)
+	t.Cleanup(o.Close)
+	t.Cleanup(other.Close)
+	c.txnCoordinator = o
+	return c, o, other
+}
+
 func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, map[string]kafka.BrokerID{"a": 2, Topic: vanished})
-		o, other := c.coordinator(memlog.New(t)), c.broker(2)
-		defer o.Close()
-		defer other.Close()
-		c.txnCoordinator = o
+		c, o, other := startTwoBrokers(t, map[string]kafka.BrokerID{"a": 2, Topic: vanished})
 		q := core.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
 		start := time.Now()
 		time.AfterFunc(310*time.Millisecond, func() { c.lead(Topic, 1) })
@@ -142,11 +148,7 @@ func TestJoinIsRedirectedToNewCoordinator(t *testing.T) {
 // In a controlled shutdown, the old coordinator can resign before the leader of the partition has learned of the new one.
 func TestJoinWaitsForACoordinatorHandover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, map[string]kafka.BrokerID{"a": 2, Topic: 2})
-		o, resigned := c.coordinator(memlog.New(t)), c.broker(2)
-		defer o.Close()
-		defer resigned.Close()
-		c.txnCoordinator = o
+		c, o, resigned := startTwoBrokers(t, map[string]kafka.BrokerID{"a": 2, Topic: 2})
 		q := core.Add{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Partitions: []kafka.TopicPartition{{Topic: "a"}}}
 		time.AfterFunc(100*time.Millisecond, func() { c.lead(Topic, 1) })
 		if got := resigned.Join(t.Context(), q); got[0] != errcode.None {
@@ -158,11 +160,7 @@ func TestJoinWaitsForACoordinatorHandover(t *testing.T) {
 // The fake brokers ignore tagged fields, as Apache Kafka and release 0.10.0 do. Their silence must not count as a missing decision.
 func TestInquiryThatTheCoordinatorIgnores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, map[string]kafka.BrokerID{"a": 1, Topic: 1})
-		o, other := c.coordinator(memlog.New(t)), c.broker(2)
-		defer o.Close()
-		defer other.Close()
-		c.txnCoordinator = o
+		_, o, other := startTwoBrokers(t, map[string]kafka.BrokerID{"a": 1, Topic: 1})
 		q := core.Inquiry{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Reports: []core.Report{{TopicPartition: kafka.TopicPartition{Topic: "a"}}}}
 		q.Reports[0].Epoch = q.Producer.Epoch - 1
 		for by, want := range map[*Coordinator]core.Finding{o: {}, other: {Unknown: true}} {
