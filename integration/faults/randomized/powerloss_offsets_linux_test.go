@@ -3,6 +3,7 @@ package randomized
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -77,9 +78,11 @@ func TestPowerLossLowersCommittedOffsets(t *testing.T) {
 			first[r.Partition] = true
 		}
 	}
-	log, err := os.ReadFile(node.Process().Log())
-	clients.NoError(err)
-	if logged := strings.Count(string(log), "lowered a committed offset"); logged != shortened {
-		t.Errorf("the node logged %d lowered offsets, want %d", logged, shortened)
-	}
+	clients.Eventually("a log message for each lowered offset", func(context.Context) error { // The node writes its log asynchronously.
+		log, err := os.ReadFile(node.Process().Log())
+		if logged := strings.Count(string(log), "lowered a committed offset"); err == nil && logged != shortened {
+			err = fmt.Errorf("the node logged %d lowered offsets, want %d", logged, shortened)
+		}
+		return err
+	})
 }
