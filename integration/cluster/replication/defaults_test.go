@@ -77,6 +77,8 @@ func TestDefaultReplicationGrowsWithTheCluster(t *testing.T) {
 	u := startUnconfigured(t, tiering.NewDirectory(t).Properties(map[string]string{
 		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2",
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "2",
+		// With the default of 11 samples, a throttled replica would fetch again every 11 s, and could catch up during the test.
+		"replication.quota.window.num": "600",
 	}))
 	u.Must(u.ctx, "kvorum topic create load --partitions 3 -c remote.storage.enable=true && kvorum topic create explicit --replicas 1")
 	u.useCoordinators("first")
