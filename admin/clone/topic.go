@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sort"
 	"strconv"
 	"time"
 
@@ -155,9 +156,9 @@ func (t *Topic) noCopy(partition int32) error {
 		t.From)
 }
 
+// at reads only the IDs of the partitions, because Run counts copied records in one goroutine while it reads the source in another.
 func (t *Topic) at(partition int32) *Partition {
-	i, _ := slices.BinarySearchFunc(t.Partitions, partition, func(p Partition, id int32) int { return int(p.Partition - id) })
-	return &t.Partitions[i]
+	return &t.Partitions[sort.Search(len(t.Partitions), func(i int) bool { return t.Partitions[i].Partition >= partition })]
 }
 
 // reads returns the options for consuming the source topic. nil means all partitions.
