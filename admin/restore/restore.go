@@ -216,6 +216,9 @@ func (r *restoration) configs(ctx context.Context) error {
 		current[c.Key] = c
 	}
 	for _, key := range stored.Keys() {
+		if key == config.MinISRKey && replication.HasPlaceholder(r.from) {
+			continue // Setting the value would make it explicit.
+		}
 		value, _ := stored.Get(key)
 		now, set := current[key]
 		compared := sameIf(now.Value == value)

@@ -96,6 +96,25 @@ func TestBackupCountsUsersAndCanBeCompared(t *testing.T) {
 	}
 }
 
+// A cluster-wide min.insync.replicas of 1 that a client sets is explicit, and would deprive new topics of their default minimum.
+func TestRestoreOmitsThePlaceholderMinISR(t *testing.T) {
+	t.Parallel()
+	broker := kvorumtest.Start(t)
+	restored := func() bool {
+		t.Helper()
+		dir := filepath.Join(t.TempDir(), "backup")
+		done(t, "quorum", "backup", dir, "-b", broker)
+		return strings.Contains(kvorum(t, "quorum", "restore", dir, "--dry-run", "-b", broker).stdout, "min.insync.replicas")
+	}
+	if restored() {
+		t.Error("the restore includes the placeholder")
+	}
+	done(t, "cluster", "config", "set", "min.insync.replicas=1", "-b", broker)
+	if !restored() {
+		t.Error("the restore omits an explicit value")
+	}
+}
+
 // A backup has the text of a config as it was set, and DescribeConfigs returns the normalized value.
 func TestRestoreComparesConfigsByValue(t *testing.T) {
 	t.Parallel()

@@ -85,6 +85,9 @@ func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message
 			records = append(records, message(r))
 		}
 	}
+	if in.Image.ELREnabled() && proposed[image.FeatureELRVersion] == 0 {
+		return append(replication.ELRDisabled(in.Image), records...), nil
+	}
 	if !enablesELR(req) {
 		return records, nil
 	}
@@ -329,7 +332,7 @@ func elrPrerequisites(in Input) ([]record.Message, error) {
 	var records []record.Message
 	if value > 0 {
 		records = append(records, configRecord(image.Resource{Type: image.ResourceBroker}, minISRKey, new(strconv.Itoa(value))))
-	} else if text, set := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey); set && !in.Image.ELREnabled() {
+	} else if text, set := in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey); set && !replication.HasPlaceholder(in.Image) {
 		records = replication.ClusterMinISRSet(in.Image, &text) // With ELR, the operator's value could pass for the placeholder.
 	}
 	for c := range in.Image.Configs() {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/minisr"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -55,5 +57,25 @@ func TestExplicitMinISRSurvivesEnablingELR(t *testing.T) {
 	c.mustCreate(newTopic("t", 1, 3))
 	if got := minInSyncReplicas(c.im, c.in.Settings, "t"); got != 1 {
 		t.Errorf("the new topic has min.insync.replicas=%d, want the cluster's 1", got)
+	}
+}
+
+func TestPlaceholderOutlivesELR(t *testing.T) {
+	c := newCluster(t, 30, aBroker(1, allFeatures), aBroker(2, allFeatures), aBroker(3, allFeatures))
+	c.in.StaticMinISRs = map[kafka.BrokerID]minisr.Report{1: {Value: 1}, 2: {Value: 1}, 3: {Value: 1}}
+	kinds := []upgradeType{safeDowngrade, upgradeOnly}
+	for i, level := range []int16{1, 0, 1, 0} {
+		d, res := UpdateFeatures(c.in, featureRequest(image.FeatureELRVersion, level, kinds[level]))
+		wantError(t, "change ELR", res.ErrorCode, res.ErrorMessage, errcode.None, "")
+		c.fold(d.Records...)
+		name := fmt.Sprint("t", i)
+		c.mustCreate(newTopic(name, 1, 3))
+		if got := minInSyncReplicas(c.im, c.in.Settings, name); got != 2 {
+			t.Errorf("step %d, ELR level %d: the new topic has min.insync.replicas=%d, want 2", i, level, got)
+		}
+	}
+	c.fold(replication.ClusterMinISRSet(c.im, new("1"))...)
+	if replication.HasPlaceholder(c.im) {
+		t.Error("an operator's value passes for the placeholder")
 	}
 }

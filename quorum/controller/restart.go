@@ -13,7 +13,7 @@ import (
 
 // restart describes which records a new incarnation of a broker has retained. The zero value is a restart after an unclean shutdown.
 type restart struct {
-	// retained is true if the broker has every record that it has acknowledged, except those of the topics in lost.
+	// retained is true if the broker has every record that it has acknowledged, except in the topics in lost.
 	retained bool
 	lost     map[string]bool
 	// rebooted is true if the retained records have had to survive a power loss.
