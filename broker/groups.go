@@ -32,12 +32,18 @@ var _ statelog.Log = stateLog{}
 func (l stateLog) Start() kafka.Offset { return l.partition.Log().LogStart() }
 func (l stateLog) End() kafka.Offset   { return l.partition.Log().LogEnd() }
 
-// MaxBatch implements statelog.Log. It is the only method that is called before HighWatermark has shown that the log is open.
+// MaxBatch implements statelog.Log. It and Flushes are the only methods that are called before HighWatermark has shown that the log is open.
 func (l stateLog) MaxBatch() int {
 	if log := l.partition.Log(); log != nil {
 		return int(log.Config().MaxMessageBytes)
 	}
 	return 0
+}
+
+// Flushes implements statelog.Log.
+func (l stateLog) Flushes() bool {
+	log := l.partition.Log()
+	return log != nil && log.Config().FlushMessages == 1
 }
 
 // HighWatermark implements statelog.Log.

@@ -51,6 +51,7 @@ func openStored(dir string, epoch kafka.LeaderEpoch) (*storedLog, error) {
 func (l *storedLog) Start() kafka.Offset { return l.LogStart() }
 func (l *storedLog) End() kafka.Offset   { return l.LogEnd() }
 func (l *storedLog) MaxBatch() int       { return 1 << 20 }
+func (l *storedLog) Flushes() bool       { return false }
 
 // HighWatermark adapts storage.Log.HighWatermark, which returns no error.
 func (l *storedLog) HighWatermark() (kafka.Offset, error) { return l.Log.HighWatermark(), nil }

@@ -84,6 +84,7 @@ func New(o Options) *Core {
 func (c *Core) Turn(env Env, requests []*Request) Wait {
 	c.env = env
 	c.env.MaxBatch = c.Log.MaxBatch()
+	c.env.Flushes = c.Log.Flushes()
 	if c.phase == active {
 		c.settle()
 	}

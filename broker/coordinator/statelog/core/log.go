@@ -17,6 +17,8 @@ type Log interface {
 	HighWatermark() (kafka.Offset, error)
 	// MaxBatch returns the maximum batch size in bytes (max.message.bytes).
 	MaxBatch() int
+	// Flushes reports whether the replicas flush records before they are committed, so that a power loss removes no committed record.
+	Flushes() bool
 	// Append appends one batch, with the checks of acks=all, and returns the offset of its first record. It rejects the batch while the ISR is too
 	// small, and fails with NOT_LEADER_OR_FOLLOWER or FENCED_LEADER_EPOCH once this broker is no longer the leader in the epoch. After an error, either
 	// nothing was appended, this broker is no longer the leader, or the log is offline (KAFKA_STORAGE_ERROR). Append does not retain records.

@@ -83,6 +83,8 @@ type Env struct {
 	World any
 	// MaxBatch is the Log's maximum batch size, which every record must fit in. The core sets it.
 	MaxBatch int
+	// Flushes is the result of Log.Flushes. The core sets it.
+	Flushes bool
 }
 
 // StaleRetryMs is the delay before a timer fires again if it had to wait because of Env.StaleMetadata.

@@ -159,6 +159,9 @@ func (l *Led) HighWatermark() (kafka.Offset, error) {
 // MaxBatch implements statelog.Log.
 func (l *Led) MaxBatch() int { return l.MaxBytes }
 
+// Flushes implements statelog.Log.
+func (l *Led) Flushes() bool { return false }
+
 func (l *Led) check() error {
 	if l.epoch != l.Epoch {
 		return errcode.New(errcode.NotLeaderOrFollower, "current leader epoch is %d, not %d", l.epoch, l.Epoch)

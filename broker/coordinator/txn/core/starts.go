@@ -69,6 +69,15 @@ func (e *entry) knownStarts() Starts {
 	return starts
 }
 
+// resumedStarts returns the starts that a new coordinator sends with the markers of a decision that it has loaded. A flushed log has lost no later records,
+// so the starts could only do harm there: a delayed verification can leave the start of an earlier transaction, which makes the leader abort this one.
+func (t *step) resumedStarts(e *entry) Starts {
+	if t.env.Flushes {
+		return nil
+	}
+	return e.starts
+}
+
 // maxStarts limits the size of a PrepareCommit record. A start takes 44 bytes and the name of its topic.
 const maxStarts = 1024
 

@@ -60,3 +60,16 @@ func TestResolvedCommitSendsItsStarts(t *testing.T) {
 		t.Errorf("got the start %+v, want %+v", got, want)
 	}
 }
+
+// The start may come from a delayed verification of an earlier transaction, so it must not decide anything unless the log can have lost records.
+func TestResumedCommitSendsItsStartsOnlyIfTheLogDoesNotFlush(t *testing.T) {
+	for flushes, want := range map[bool]int{false: 1, true: 0} {
+		w := newWorld(t, 1)
+		w.flushes = flushes
+		w.prepareCommit(w.submit(initialized(NoProducer)).Producer, 1, 7)
+		w.fail()
+		if got := w.tasks[0].(Markers).Starts; len(got) != want {
+			t.Errorf("flushes=%t: the markers have the starts %v, want %d", flushes, got, want)
+		}
+	}
+}

@@ -76,7 +76,7 @@ type Markers struct {
 	Commit     bool
 	Version    int16 // protocol version, which leaders use to validate the marker (KIP-1228)
 	Partitions []kafka.TopicPartition
-	// Starts is set if the decision was loaded from the log, which may have lost the producer's later transactions.
+	// Starts is set if the decision was loaded from a log that may have lost the producer's later transactions.
 	Starts  Starts
 	earlier history
 }
@@ -150,7 +150,7 @@ func (t *step) resume() {
 		switch {
 		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
-			t.out.Tasks = append(t.out.Tasks, e.markers(e.starts))
+			t.out.Tasks = append(t.out.Tasks, e.markers(t.resumedStarts(e)))
 		case e.open() && t.env.ConfirmedMs() == 0: // Before the first confirmation, the time may come from any node's fast clock.
 			t.startTimeout(e, int64(e.timeoutMs))
 		case e.open():

@@ -17,6 +17,7 @@ type world struct {
 	state     *state
 	config    World
 	maxBatch  int
+	flushes   bool
 	nowMs     int64
 	aheadMs   int64 // how far the wall clock is ahead of the confirmed time
 	log       []logcore.Record
@@ -36,7 +37,7 @@ func newWorld(t testing.TB, version int16) *world {
 }
 
 func (w *world) env() logcore.Env {
-	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, UnconfirmedMs: w.aheadMs, World: &w.config, MaxBatch: w.maxBatch}
+	return logcore.Env{NowMs: w.nowMs, WallMs: w.nowMs + w.aheadMs, UnconfirmedMs: w.aheadMs, World: &w.config, MaxBatch: w.maxBatch, Flushes: w.flushes}
 }
 
 // step handles an event and applies its effects, but only queues its tasks.

@@ -27,6 +27,9 @@ func (l Log) End() kafka.Offset { return l.Replica.Log.LogEnd() }
 // MaxBatch implements statelog.Log.
 func (l Log) MaxBatch() int { return 1 << 20 }
 
+// Flushes implements statelog.Log.
+func (l Log) Flushes() bool { return l.Replica.Log != nil && l.Replica.Log.Config().FlushMessages == 1 }
+
 // Deposed reports whether the controllers have started a later leader epoch than the coordinator's.
 func (l Log) Deposed() bool { return l.Replica.EpochEnded(l.Epoch) }
 
