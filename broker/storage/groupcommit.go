@@ -90,6 +90,9 @@ func (l *Log) NeedsOwnFlush() bool {
 	return l.RecoveryPoint() < l.due.flushTo
 }
 
+// LongDiskOperations returns diskspace.Disk.LongOperations for the log's disk.
+func (l *Log) LongDiskOperations() uint64 { return l.options.Disk.LongOperations() }
+
 // CompleteFlush returns when the earlier appends are as durable as flush.messages requires, and FlushedEnd has passed them. Concurrent calls share fsyncs.
 // An error means that the log is offline or closed.
 func (l *Log) CompleteFlush() error {

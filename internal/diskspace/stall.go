@@ -15,6 +15,9 @@ import (
 // stallCheckInterval is how often outstanding operations are checked, and so the precision of the stall timeout.
 const stallCheckInterval = 250 * time.Millisecond
 
+// longOperation is the duration from which an operation shows that a disk is degraded, and not only slow.
+const longOperation = 1500 * time.Millisecond
+
 // operations counts the outstanding operations of a disk in two generations, so that an operation needs neither a timestamp nor memory of its own.
 // New operations join the current generation. watchOperations switches generations only when the previous one is empty, so every operation in the
 // previous generation is at least as old as the last switch.
@@ -23,6 +26,8 @@ type operations struct {
 	outstanding [2]atomic.Int64
 	// completed is set if an operation has ended since the probe loop last cleared it.
 	completed atomic.Bool
+	// long counts the generations in which an operation has been outstanding for longOperation.
+	long atomic.Uint64
 	// watching is false while watchOperations waits for started (capacity 1), which saves an idle node the periodic checks.
 	watching atomic.Bool
 	started  chan struct{}
@@ -107,6 +112,9 @@ func (d *Disk) watchOperations(ctx context.Context) {
 			if o.outstanding[previous].Load() == 0 {
 				break
 			}
+			if age >= longOperation && age-interval < longOperation {
+				o.long.Add(1)
+			}
 			if age >= d.o.StallTimeout && !d.unresponsive.Swap(true) {
 				d.notifyChanged()
 				d.o.Logger.Error("disk is stalled", "directories", d.directoryList(), "timeout", d.o.StallTimeout)
@@ -118,6 +126,14 @@ func (d *Disk) watchOperations(ctx context.Context) {
 			d.o.Logger.Info("disk has recovered from a stall", "directories", d.directoryList(), "duration", d.o.Now().Sub(start).Round(time.Millisecond))
 		}
 	}
+}
+
+// LongOperations returns a counter that grows whenever a single write or fsync takes 1.5 seconds. d may be nil.
+func (d *Disk) LongOperations() uint64 {
+	if d == nil {
+		return 0
+	}
+	return d.operations.long.Load()
 }
 
 // StallTimeout returns Options.StallTimeout.

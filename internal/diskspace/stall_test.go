@@ -50,6 +50,29 @@ func TestStallIsReportedUntilTheOperationEnds(t *testing.T) {
 	})
 }
 
+func TestLongOperationsCountSingleFsyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newFakeDisk(t, 100*mib).watch()
+		flush := func(fsyncs int, each time.Duration) uint64 {
+			before, op := d.LongOperations(), d.Begin()
+			for range fsyncs {
+				time.Sleep(each)
+				op.Restart()
+			}
+			op.End()
+			return d.LongOperations() - before
+		}
+		if got := flush(50, 200*time.Millisecond); got != 0 {
+			t.Errorf("many short fsyncs counted as %d long operations", got)
+		}
+		for range 5 {
+			if got := flush(1, 3*time.Second); got != 1 {
+				t.Errorf("a long fsync counted as %d long operations", got)
+			}
+		}
+	})
+}
+
 func TestVerySlowDiskStaysStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newFakeDisk(t, 100*mib).watch()

@@ -26,6 +26,25 @@ type outOfRange struct {
 	note  *deletion.Note
 }
 
+// flush flushes the replicas of a response that arrived at the given time, and notes how long the disk has delayed the next fetch. The leader excuses that
+// delay, so it does not count if the disk is degraded.
+func (f *fetcher) flush(replicas []Replica, arrived time.Time) {
+	before := longDiskOperations(replicas)
+	f.set.flush(replicas) // After a failure, the next fetch requests the records again, and the offline log rejects them.
+	took := f.client.Clock.Now().Sub(arrived)
+	if longDiskOperations(replicas) > before {
+		took = 0
+	}
+	f.flushTimes = [2]time.Duration{f.flushTimes[1], took}
+}
+
+func longDiskOperations(replicas []Replica) (sum uint64) {
+	for _, r := range replicas {
+		sum += r.Log().LongDiskOperations()
+	}
+	return sum
+}
+
 // processResponse passes each partition of a response to its replica. An error applies to the whole connection.
 func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchResponse) error {
 	if response.Version < minFetchVersion {
@@ -60,8 +79,7 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 		f.keepPolling()
 	}
 	if len(unflushed) > 0 {
-		f.set.flush(unflushed) // After a failure, the next fetch requests the records again, and the offline log rejects them.
-		f.flushTimes = [2]time.Duration{f.flushTimes[1], f.client.Clock.Now().Sub(start)}
+		f.flush(unflushed, start)
 	}
 	for _, o := range outside { // handled last, because another request reuses the response buffer
 		if err := f.handleOutOfRange(ctx, o.state, o.note); err != nil {
