@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/minisr"
+	"kvorum/metadatalog/replication"
 )
 
 // prepareELR validates changes that enable ELR, and ensures that they preserve min.insync.replicas. The controller normally does that. The client takes
@@ -69,7 +70,11 @@ func storeMinISR(ctx context.Context, c *conn.Cluster, rejection error, dryRun b
 	if err != nil || value == current.Value {
 		return err
 	}
-	return cluster.AlterBrokerConfigs(ctx, c, -1, map[string]string{minisr.Key: strconv.Itoa(value)}, nil, dryRun)
+	text := strconv.Itoa(value)
+	if value == 1 && !set { // An explicit 1 would replace the default minimum of the topics.
+		text = replication.MarkedPlaceholder()
+	}
+	return cluster.AlterBrokerConfigs(ctx, c, -1, map[string]string{minisr.Key: text}, nil, dryRun)
 }
 
 func minISRIn(configs []cluster.BrokerConfig) (_ minisr.Report, source string) {

@@ -49,15 +49,10 @@ func staticMinISR(im *image.Image, static map[string]string) int {
 	return highest
 }
 
-// The keys of explicit are not the config's name, because code that looks for config changes does not always check the resource type.
-const (
-	// explicitKey has an entry if an operator has set the cluster-wide min.insync.replicas to the value of the placeholder.
-	explicitKey = "cluster.min.isr"
-	// placeholderKey has an entry if the placeholder has outlived ELR. Any other value in a cluster without ELR is an operator's.
-	placeholderKey = "cluster.min.isr.placeholder"
-)
+// explicitKey is the only key of explicit. It is not the config's name, because code that looks for config changes does not always check the resource type.
+const explicitKey = "cluster.min.isr"
 
-// explicit tells the placeholder from an operator's value where the metadata would otherwise suggest the opposite.
+// explicit has an entry if an operator has set the cluster-wide min.insync.replicas to the value of the placeholder.
 var explicit = statetable.New[string, struct{}]("replication.explicit", func(k string) string { return k }, func(k string) (string, error) { return k, nil })
 
 // placeholder is the cluster-wide min.insync.replicas that a controller stores if ELR needs a value and no config supplies one.
@@ -69,29 +64,22 @@ func clusterMinISR(im *image.Image) (stored, chosen bool) {
 	return stored, stored && !HasPlaceholder(im)
 }
 
+// MarkedPlaceholder returns the text of the placeholder in a cluster that does not have ELR yet, or any longer. A plain 1 in such a cluster is an operator's.
+func MarkedPlaceholder() string { return config.StoredDefault(placeholder) }
+
 // HasPlaceholder reports whether the cluster-wide min.insync.replicas is a value that no operator chose.
 func HasPlaceholder(im *image.Image) bool {
 	text, _ := im.ConfigValue(image.Resource{Type: image.ResourceBroker}, config.MinISRKey)
-	return parseMinISR(text) == placeholder && !explicit.Has(im, explicitKey) && (im.ELREnabled() || explicit.Has(im, placeholderKey))
-}
-
-// ELRDisabled returns the records that accompany the disabling of ELR.
-func ELRDisabled(im *image.Image) []record.Message {
-	return mark(im, placeholderKey, HasPlaceholder(im))
+	return text == MarkedPlaceholder() || parseMinISR(text) == placeholder && im.ELREnabled() && !explicit.Has(im, explicitKey)
 }
 
 // ClusterMinISRSet returns the records that accompany an operator's change of the cluster-wide min.insync.replicas. A nil value removes the config.
 func ClusterMinISRSet(im *image.Image, value *string) []record.Message {
-	return append(mark(im, explicitKey, value != nil && parseMinISR(*value) == placeholder), mark(im, placeholderKey, false)...)
-}
-
-// mark returns the record that adds or removes an entry of explicit, unless it is as wanted.
-func mark(im *image.Image, key string, wanted bool) []record.Message {
-	switch marked := explicit.Has(im, key); {
+	switch marked, wanted := explicit.Has(im, explicitKey), value != nil && parseMinISR(*value) == placeholder; {
 	case wanted && !marked:
-		return []record.Message{explicit.Put(key, struct{}{})}
+		return []record.Message{explicit.Put(explicitKey, struct{}{})}
 	case marked && !wanted:
-		return []record.Message{explicit.Delete(key)}
+		return []record.Message{explicit.Delete(explicitKey)}
 	}
 	return nil
 }

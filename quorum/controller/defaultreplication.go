@@ -10,6 +10,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
@@ -201,8 +202,11 @@ func (c *configChange) adoptClusterMinISR(in Input, guard *guardrail.Checker) (r
 	if c.resource != (image.Resource{Type: image.ResourceBroker}) || !written && !slices.Contains(c.drop, minISRKey) {
 		return nil, nil
 	}
-	if old, _ := in.Image.ConfigValue(c.resource, minISRKey); c.replacesAll && value != nil && *value == old {
+	if old, _ := in.Image.ConfigValue(c.resource, minISRKey); c.replacesAll && value != nil && minisr.Parse(*value) == minisr.Parse(old) {
 		return nil, nil // A client that replaces all configs has to repeat the placeholder.
+	}
+	if value != nil && *value == replication.MarkedPlaceholder() {
+		return nil, nil // The client only prepares for ELR.
 	}
 	if !in.Migrating() { // ZooKeeper cannot store the entry, and a cluster in migration has no placeholder.
 		records = replication.ClusterMinISRSet(in.Image, value)

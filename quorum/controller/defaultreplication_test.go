@@ -299,6 +299,17 @@ func TestLaterClusterMinISRReplacesStoredDefaults(t *testing.T) {
 	}
 }
 
+func TestPlaceholderFromAClientKeepsStoredDefaults(t *testing.T) {
+	u := newUnconfigured(t, 1, 2, 3)
+	u.create("before", -1)
+	u.setMinISR("", replication.MarkedPlaceholder())
+	u.create("after", -1)
+	u.want("before", 3, 2)
+	u.want("after", 3, 2)
+	u.setMinISR("", "1")
+	u.want("before", 3, 1)
+}
+
 func TestReplacingAllConfigsKeepsTheDefaultMinISR(t *testing.T) {
 	u := newUnconfigured(t, 1, 2, 3)
 	u.create("t", -1)

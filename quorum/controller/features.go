@@ -85,8 +85,8 @@ func featureUpdates(in Input, req *kmsg.UpdateFeaturesRequest) ([]record.Message
 			records = append(records, message(r))
 		}
 	}
-	if in.Image.ELREnabled() && proposed[image.FeatureELRVersion] == 0 {
-		return append(replication.ELRDisabled(in.Image), records...), nil
+	if in.Image.ELREnabled() && proposed[image.FeatureELRVersion] == 0 && replication.HasPlaceholder(in.Image) {
+		return append(records, configRecord(image.Resource{Type: image.ResourceBroker}, minISRKey, new(replication.MarkedPlaceholder()))), nil
 	}
 	if !enablesELR(req) {
 		return records, nil

@@ -9,7 +9,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/minisr"
-	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -73,9 +72,5 @@ func TestPlaceholderOutlivesELR(t *testing.T) {
 		if got := minInSyncReplicas(c.im, c.in.Settings, name); got != 2 {
 			t.Errorf("step %d, ELR level %d: the new topic has min.insync.replicas=%d, want 2", i, level, got)
 		}
-	}
-	c.fold(replication.ClusterMinISRSet(c.im, new("1"))...)
-	if replication.HasPlaceholder(c.im) {
-		t.Error("an operator's value passes for the placeholder")
 	}
 }

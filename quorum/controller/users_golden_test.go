@@ -13,6 +13,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
 )
 
@@ -83,7 +84,7 @@ func TestUserRequestsMatchApacheKafkaLogs(t *testing.T) {
 			got := test.decide(t, in, wrote)
 			got.Records = slices.DeleteFunc(got.Records, func(m record.Message) bool { // Apache Kafka does not distinguish its placeholder from an explicit 1.
 				r, ok := m.Record.(*record.ConfigRecord)
-				return ok && r.ResourceName == "replication.explicit"
+				return ok && (r.ResourceName == "replication.explicit" || r.Value != nil && *r.Value == replication.MarkedPlaceholder())
 			})
 			compareRecords(t, in.Image, asWritten(got.Records, wrote), sortConfigs(wrote))
 		})
