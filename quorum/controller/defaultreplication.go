@@ -203,7 +203,8 @@ func (c *configChange) adoptClusterMinISR(in Input, guard *guardrail.Checker) (r
 		return nil, nil
 	}
 	if old, _ := in.Image.ConfigValue(c.resource, minISRKey); c.replacesAll && value != nil && minisr.Parse(*value) == minisr.Parse(old) {
-		return nil, nil // A client that replaces all configs has to repeat the placeholder.
+		c.write[minISRKey] = &old // A client that replaces all configs has to repeat the placeholder, and may not have seen its mark.
+		return nil, nil
 	}
 	if value != nil && *value == replication.MarkedPlaceholder() {
 		return nil, nil // The client only prepares for ELR.

@@ -303,6 +303,13 @@ func TestPlaceholderFromAClientKeepsStoredDefaults(t *testing.T) {
 	u := newUnconfigured(t, 1, 2, 3)
 	u.create("before", -1)
 	u.setMinISR("", replication.MarkedPlaceholder())
+	d, _ := AlterConfigs(u.in, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeBroker, Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: minISRKey, Value: new("1")}}},
+	}})
+	u.apply(d)
+	if got, _ := u.in.Image.ConfigValue(image.Resource{Type: image.ResourceBroker}, minISRKey); got != replication.MarkedPlaceholder() {
+		t.Errorf("a client that repeated the placeholder has changed it to %q", got)
+	}
 	u.create("after", -1)
 	u.want("before", 3, 2)
 	u.want("after", 3, 2)
