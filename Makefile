@@ -3,9 +3,9 @@
 .PHONY: check test-short test test-processes test-peers lint microbench fuzz ci soak torture package test-package pictures demo-migration demo-mirror
 .PHONY: bench bench-commits
 
-# Run before a commit: builds everything, runs the internal/lint rules, and vets and tests the packages that differ from main.
+# Run before a commit: builds everything, runs the internal/tools/lint rules, and vets and tests the packages that differ from main.
 check:
-	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go build ./...; changed | xargs -r go vet; { changed; echo ./internal/lint; } | xargs go test'
+	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go build ./...; changed | xargs -r go vet; { changed; echo ./internal/tools/lint; } | xargs go test'
 
 # The test tiers. Each includes the one before it (docs/internals/testing.md).
 test-short:
@@ -21,7 +21,7 @@ test-peers:
 	.ci/run test
 
 lint:
-	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; golangci; go test ./internal/lint'
+	bash -euo pipefail -c 'source .ci/lib.sh; formatted; go vet ./...; go run "$$STATICCHECK" ./...; golangci; go test ./internal/tools/lint'
 
 # Measures every figure of docs/reference/benchmarks.md and of the README, and rewrites their tables. Needs root, an otherwise idle machine and over an hour.
 # An interrupted run continues where it stopped. PARTS="NAME..." measures only those parts, and rewrites only their tables.

@@ -41,7 +41,7 @@ stage() {
 # The compiler and the linker are faster with less frequent garbage collection. The tests keep the caller's setting.
 gotest() {
   local files=$repository/.cache/tests/${stage//\//-}
-  GOWORK=off go -C "$repository" build -o "$files.report" ./internal/testtier/report || return
+  GOWORK=off go -C "$repository" build -o "$files.report" ./internal/tools/testreport || return
   GOGC=400 go test -json -debug-actiongraph="$files.graph" -exec "env -u GOGC ${GOGC:+GOGC=$GOGC}" "$@" | tee -a "$files.json" |
     "$files.report" -skips "${expected_skips:-}" -graph "$files.graph" -times "$files.tsv"
 }
@@ -159,8 +159,8 @@ formatted() {
 # packages lists every package outside integration/.
 packages() { go list ./... | grep -v '^kvorum/integration/'; }
 
-# declared KIND lists the packages or tests of one kind, as the Go source declares them. internal/testtier/list describes the kinds.
-declared() { go run ./internal/testtier/list "$1"; }
+# declared KIND lists the packages or tests of one kind, as the Go source declares them. internal/tools/testlist describes the kinds.
+declared() { go run ./internal/tools/testlist "$1"; }
 
 # with_declared KIND COMMAND... adds the arguments of go test that select the tests of one kind to the command, and runs it.
 with_declared() {

@@ -1,6 +1,6 @@
 package admin_test
 
-// This file is a program as a user of the first release would write it. internal/apicheck type-checks it against every release, so it must not use
+// This file is a program as a user of the first release would write it. internal/tools/apicheck type-checks it against every release, so it must not use
 // newer API or the other test files.
 
 import (

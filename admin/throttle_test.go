@@ -15,7 +15,7 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/kafkatools"
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestWildcardThrottlesArePreserved checks that a throttled reassignment preserves a topic's * throttle lists and the brokers' existing rates.

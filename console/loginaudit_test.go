@@ -11,7 +11,7 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/config"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testwait"
 )
 
 func TestLoginsAreAuditedWithTheBrowsersAddress(t *testing.T) {

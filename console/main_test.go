@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testparallel"
 )
 
 // shared is the cluster of the tests that only read. openShared starts it on first use.

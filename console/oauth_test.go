@@ -14,7 +14,7 @@ import (
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
 	"kvorum/config"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 	"kvorum/security/login"
 	"kvorum/security/oidc"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"kvorum/config"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 	"kvorum/security/oidc"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 func TestLoginReturnsOnlyToLocalPages(t *testing.T) {

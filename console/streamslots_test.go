@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 func (s *streamSlots) running() int {

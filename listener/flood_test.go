@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestFlood opens 10,000 connections that each announce a 2 GiB frame. It fails if memory grows by more than 128 MiB, and logs another client's p99

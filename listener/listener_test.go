@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/testleak"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testparallel"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvorum/internal/testcert"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol"
 )
 

@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/protocol"
 )
 

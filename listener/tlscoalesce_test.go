@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // countingConn counts the writes to a connection.

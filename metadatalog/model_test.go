@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/batch"
 )
 

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/protocol/batch"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/security"

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestDynamicListenerSecurity checks that certificate and password updates for a listener apply by the time of the response, including a changed file

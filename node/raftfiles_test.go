@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvorum/internal/problem"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestRenewedRaftCertificate checks that new connections use the current certificate files unless the files are invalid.

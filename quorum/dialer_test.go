@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/listener"
 	"kvorum/quorum/core"
 )

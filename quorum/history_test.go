@@ -10,7 +10,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/metadatalog/image"
 	"kvorum/quorum/core"
 )

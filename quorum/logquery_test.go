@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"

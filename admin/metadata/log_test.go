@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"

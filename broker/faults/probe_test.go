@@ -8,8 +8,8 @@ import (
 	"kvorum/broker/faults/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/resolver"
-	"kvorum/internal/testdns"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testwait"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )

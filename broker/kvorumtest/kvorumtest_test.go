@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testparallel"
 )
 
 func TestMain(m *testing.M) {

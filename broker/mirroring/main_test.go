@@ -3,7 +3,7 @@ package mirroring_test
 import (
 	"testing"
 
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testparallel"
 )
 
 func TestMain(m *testing.M) {

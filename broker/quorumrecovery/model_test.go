@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/metadatalog/record"
 )
 

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

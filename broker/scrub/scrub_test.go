@@ -21,7 +21,7 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/broker/scrub/core"
 	"kvorum/internal/problem"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testwait"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/scrubbing"
 )

@@ -14,7 +14,7 @@ import (
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"

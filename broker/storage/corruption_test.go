@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/verify"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"

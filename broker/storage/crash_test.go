@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )

@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/batch"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )

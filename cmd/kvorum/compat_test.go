@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // TestCompat runs command lines of the Apache Kafka tools through `kvorum compat`. It compares the output with what integration/compat/tools recorded

@@ -8,7 +8,7 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testterminal"
+	"kvorum/internal/testkit/testterminal"
 )
 
 // TestIrreversibleChangesAskOnATerminal declines each prompt and checks that nothing has changed. It then accepts the prompt and checks the change.

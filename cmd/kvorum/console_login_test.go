@@ -11,7 +11,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestConsoleRejectsInvalidLoginFlags checks that invalid login flags are rejected before the console starts.

@@ -14,7 +14,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestConsoleOverHTTPS checks HTTPS, which some OIDC providers require for redirect URLs. It also checks that a renewed certificate is used without a

@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestQuorumStatusWithSecuredControllers checks that `quorum status` works with secured controllers for each way of passing credentials, and fails without

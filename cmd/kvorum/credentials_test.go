@@ -10,8 +10,8 @@ import (
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testkdc"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testkdc"
+	"kvorum/internal/testkit/testoauth"
 )
 
 func TestCredentialFailuresDoNotBlameTheBrokers(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/connect"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testparallel"
 )
 
 // TestMain lets the test binary act as kvorum, for tests that need a separate process.

@@ -6,8 +6,8 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testaws"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testaws"
+	"kvorum/internal/testkit/testwait"
 )
 
 // mskProperties holds the client properties of MSK's documentation, for each mechanism.

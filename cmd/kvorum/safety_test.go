@@ -12,7 +12,7 @@ import (
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/testterminal"
+	"kvorum/internal/testkit/testterminal"
 )
 
 // TestChangesToAClusterAreGuarded runs each command as a dry run, declines it, and then runs it in each way that applies the change.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kvorum/cmd/kvorum/internal/cli"
-	"kvorum/internal/testterminal"
+	"kvorum/internal/testkit/testterminal"
 )
 
 // TestScriptThatInheritsATerminal runs shell scripts with a controlling terminal whose user declines every prompt.

@@ -24,7 +24,7 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // leakCheck holds the secrets that the test gives to a cluster, and all output that could leak them.

@@ -15,8 +15,8 @@ import (
 
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // consoleClient is a browser or API client of a node's console.

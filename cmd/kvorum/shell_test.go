@@ -12,7 +12,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testterminal"
+	"kvorum/internal/testkit/testterminal"
 )
 
 const (

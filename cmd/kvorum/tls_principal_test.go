@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 func TestPrincipalOfEachStoreFormat(t *testing.T) {

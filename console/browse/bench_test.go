@@ -11,7 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // BenchmarkSearchAgainstConsume finds one record among 5 million, with a scan and with the Consume call that `kvorum topic consume --filter` makes. The

@@ -21,7 +21,7 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/ranges"
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 func TestScan(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestAuthors measures the cost of recording the author of each change in the metadata log. It creates topics on one node with the feature and on one

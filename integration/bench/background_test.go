@@ -16,7 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

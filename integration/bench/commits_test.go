@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // minRatio is the lowest ratio to the baseline's rate that does not count as a regression.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitsFailover compares the controller failover time with the baseline. The quorum holds thousands of topics and is creating more, and one of

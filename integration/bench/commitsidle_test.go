@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitsIdle compares the CPU time of six idle nodes with the baseline. Both clusters are sampled during the same intervals. The test fails on a

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitsLatency compares the produce latency at fixed rates with the baseline, on one node and on six. It fails on a statistically

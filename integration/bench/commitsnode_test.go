@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitsStart compares the time from the start of a formatted node's process to the first acknowledged record with the baseline. It fails on a

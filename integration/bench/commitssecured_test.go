@@ -3,7 +3,7 @@ package bench
 import (
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitsSecured compares the throughput of the README's cluster with the baseline, which must know kvorum.topic.restore.window.ms.

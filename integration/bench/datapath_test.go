@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // quick reports whether the data path benchmarks run a few rounds of full size without a warm-up and without Apache Kafka, to measure a change quickly.

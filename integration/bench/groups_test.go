@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/crowd"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestNodeGroups measures consumer groups that use the consumer rebalance protocol (KIP-848) on one node.

@@ -17,8 +17,8 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/slowlink"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/slowlink"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/internal/slowlink"
+	"kvorum/internal/testkit/slowlink"
 )
 
 const mirrorRoundTrip = 50 * time.Millisecond

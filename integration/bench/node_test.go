@@ -16,7 +16,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // nodeProperties are the broker configs of both implementations. The short deletion delay frees the disk space of a round soon after it ends. The

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestNodeRequests measures the cost of small requests on one node, with a few busy connections and with many slow ones.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // One share group of sharingConsumers members consumes a topic with sharedPartitions partitions.

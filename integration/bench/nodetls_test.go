@@ -20,7 +20,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/security/link"
 	"kvorum/security/login"
 )

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/broker"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestNodeTopics measures the creation of topics with one partition on one node. Each request in flight has its own connection, except in the

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // procStat holds the fields of a /proc/PID/stat file that the benchmarks use.

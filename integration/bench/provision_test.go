@@ -11,7 +11,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/figures"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // server is a node whose resource usage is measured.

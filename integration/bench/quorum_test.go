@@ -14,7 +14,7 @@ import (
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestAddController adds voters to a quorum of three controllers that is creating topics at full speed, and records the longest pause in topic

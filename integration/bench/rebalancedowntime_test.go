@@ -16,8 +16,8 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestNodeRebalanceDowntime measures how long partitions go unconsumed when a member of a KIP-848 consumer group joins, leaves or crashes, and how long a share

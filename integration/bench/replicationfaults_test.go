@@ -14,7 +14,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestReplicationFailover measures broker failover on six nodes. It has no warm-up, because every killed JVM restarts cold and Apache Kafka's

@@ -14,7 +14,7 @@ import (
 
 	"kvorum/integration/kit/broker"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/batch"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog"
 	"kvorum/quorum/raft"
 )

@@ -18,8 +18,8 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testminio"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testminio"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

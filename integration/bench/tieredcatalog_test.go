@@ -12,7 +12,7 @@ import (
 	remote "kvorum/broker/remote/core"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // catalogPartitions is the number of tiered partitions over which the segments of a large catalog are spread.

@@ -10,7 +10,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestTieredStorageDownloads measures the bytes that a broker with the default cache downloads for each byte that a steady consumer reads. One chunk of

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvorum/integration/sim/internal/fault"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // TestSameSeedSameRun checks that runs are deterministic, so that a failure can be reproduced. The three default seeds cover each kind of plan,

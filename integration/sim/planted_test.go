@@ -9,7 +9,7 @@ import (
 
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/internal/planted"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // focus lists the faults that expose each bug. Other faults would only slow down the search.

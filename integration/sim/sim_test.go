@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kvorum/integration/sim/internal/fault"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // The project requires every run of a cluster to reach these minimums.

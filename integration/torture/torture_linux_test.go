@@ -21,9 +21,9 @@ import (
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/steps"
 	"kvorum/integration/torture/timeline"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

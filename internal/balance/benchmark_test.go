@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/balance"
 	"kvorum/internal/balance/balancetest"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // BenchmarkPlan plans for 200 brokers in four racks and 200,000 partitions with three replicas each.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/quick"
 
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 const mib = 1 << 20

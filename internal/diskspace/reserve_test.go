@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestFailedReserveLeavesNoFile checks that a failed allocation leaves no file, which the next start would interpret as a full disk.

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testdns"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testwait"
 )
 
 const host = "node.test"

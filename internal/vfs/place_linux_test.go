@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestMountNamespaces runs the test binary in a series of new mount namespaces, like a container that restarts. The file system may have been

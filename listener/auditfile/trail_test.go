@@ -18,7 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"kvorum/config"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/listener"
 	"kvorum/protocol"
 )

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestCheckStoreChange checks that valid dynamic store changes are accepted and invalid ones are rejected with Apache Kafka's messages.

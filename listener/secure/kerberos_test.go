@@ -12,7 +12,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
-	"kvorum/internal/testkdc"
+	"kvorum/internal/testkit/testkdc"
 	"kvorum/security/kerberos"
 	client "kvorum/security/login"
 )

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"kvorum/config"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 	"kvorum/listener"
 )
 

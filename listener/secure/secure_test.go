@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // files holds the store files and the log of a listener.

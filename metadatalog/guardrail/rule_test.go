@@ -10,7 +10,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 )
 
 func TestMain(m *testing.M) { testleak.Main(m) }

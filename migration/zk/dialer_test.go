@@ -17,8 +17,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testkdc"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testkdc"
 	"kvorum/security/kerberos"
 	"kvorum/security/login"
 	"kvorum/security/sasl"

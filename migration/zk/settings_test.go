@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestReadSecurity checks that the configured files are read at startup, and that errors are reported then and contain no secrets.

@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/errcode"
 )
 

@@ -19,9 +19,9 @@ import (
 	"go.uber.org/goleak"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testparallel"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testparallel"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"

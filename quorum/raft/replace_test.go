@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/quorum/raft/internal/membership"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/slowlink"
+	"kvorum/internal/testkit/slowlink"
 )
 
 // A controller that is far behind catches up over a link so slow that one frame takes many times the stall timeout. The test runs alone, because

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/quorum/raft/internal/membership"
 	"kvorum/quorum/raft/internal/transport"
 )

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/errcode"
 )
 

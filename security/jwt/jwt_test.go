@@ -15,7 +15,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"kvorum/config"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // keySet returns the public keys as a provider would publish them.

@@ -21,7 +21,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/security"

@@ -18,7 +18,7 @@ import (
 
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/protocol"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/resolver"
-	"kvorum/internal/testdns"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testwait"
 	"kvorum/protocol"
 )
 

@@ -16,9 +16,9 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/internal/resolver"
-	"kvorum/internal/testdns"
-	"kvorum/internal/testkdc"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testkdc"
+	"kvorum/internal/testkit/testwait"
 )
 
 func insideDialer(t *testing.T, properties map[string]string) *Dialer {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 const bearerLine = "sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required "

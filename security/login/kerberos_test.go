@@ -15,7 +15,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/jaas"
-	"kvorum/internal/testkdc"
+	"kvorum/internal/testkit/testkdc"
 	"kvorum/security/kerberos"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 func TestProperties(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testcert"
-	"kvorum/internal/testkdc"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testkdc"
 )
 
 // TestNames checks the names for each kind of authentication. A tool that prunes users relies on them to recognize its own user.

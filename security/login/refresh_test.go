@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testkdc"
+	"kvorum/internal/testkit/testkdc"
 )
 
 func TestFirstConnectionNeedsNoKDCAfterARefresh(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestTruststoreIsReloaded checks that a long-running client trusts the current CA file, and keeps the previous CAs while the file is invalid.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 func TestUnusableEntryIsLoggedOnce(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kvorum/internal/bounded/readall"
-	"kvorum/internal/testaws"
+	"kvorum/internal/testkit/testaws"
 )
 
 func TestLargeResponseOfACredentialSourceIsRejected(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/testaws"
+	"kvorum/internal/testkit/testaws"
 	"kvorum/security/awscreds"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // TestSettings checks that settings that would send tokens or secrets over the network unencrypted are rejected.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"

@@ -16,7 +16,7 @@ import (
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )

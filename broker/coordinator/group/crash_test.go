@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/statelog/memlog"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/errcode"
 )
 

@@ -21,7 +21,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 )
 

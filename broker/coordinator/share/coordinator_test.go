@@ -12,7 +12,7 @@ import (
 	"kvorum/broker/coordinator/share/core"
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"

@@ -11,8 +11,8 @@ import (
 	"kvorum/broker/coordinator/statelog/core"
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )

@@ -15,8 +15,8 @@ import (
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/errcode"
 )
 

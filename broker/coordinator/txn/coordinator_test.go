@@ -11,7 +11,7 @@ import (
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 	"kvorum/protocol/errcode"
 )
 

@@ -3,7 +3,7 @@ package source
 import (
 	"testing"
 
-	"kvorum/internal/testaws"
+	"kvorum/internal/testkit/testaws"
 	"kvorum/protocol/mirror"
 )
 

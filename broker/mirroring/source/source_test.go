@@ -20,9 +20,9 @@ import (
 	"kvorum/broker/mirroring/source"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testkdc"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testkdc"
+	"kvorum/internal/testkit/testoauth"
 	"kvorum/protocol/mirror"
 	"kvorum/security/login"
 )

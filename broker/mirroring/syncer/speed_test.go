@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/mirror"
 )
 

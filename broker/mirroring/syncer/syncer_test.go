@@ -15,8 +15,8 @@ import (
 
 	"kvorum/admin/mirrors"
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testparallel"
 	"kvorum/protocol/mirror"
 )
 

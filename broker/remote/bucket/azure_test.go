@@ -17,7 +17,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/sas"
 
 	"kvorum/config/objectstore"
-	"kvorum/internal/testazure"
+	"kvorum/internal/testkit/testazure"
 )
 
 func azureConfig(endpoint string) objectstore.Azure {

@@ -17,7 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"kvorum/config/objectstore"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 func testConfig(endpoint string) S3Config {

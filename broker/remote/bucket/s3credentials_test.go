@@ -17,7 +17,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/objectstore"
-	"kvorum/internal/testaws"
+	"kvorum/internal/testkit/testaws"
 	"kvorum/security/awscreds"
 )
 

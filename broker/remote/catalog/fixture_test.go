@@ -22,7 +22,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"

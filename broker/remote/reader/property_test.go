@@ -12,8 +12,8 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testleak"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testleak"
+	"kvorum/internal/testkit/testparallel"
 	"kvorum/protocol/batch"
 )
 

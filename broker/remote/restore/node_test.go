@@ -21,7 +21,7 @@ import (
 	"kvorum/broker/storage/tier"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol/batch"

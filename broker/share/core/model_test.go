@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // The model has a log with gaps, markers and aborted batches, members that fetch, acknowledge and leave, and a coordinator whose responses can be

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvorum/internal/planted"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // TestPlantedBugs enables each planted bug in turn and checks that the model detects it.

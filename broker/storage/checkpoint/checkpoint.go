@@ -19,7 +19,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/internal/textsum"
+	"kvorum/broker/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

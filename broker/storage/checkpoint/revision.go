@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"syscall"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/manifest"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

@@ -27,7 +27,7 @@ import (
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/batch"
 )
 

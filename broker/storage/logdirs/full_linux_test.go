@@ -15,7 +15,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/internal/planted"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // TestPlantedBugs enables each planted bug of the write-ahead log in turn. The crash model must detect it within KVORUM_SEEDS seeds.

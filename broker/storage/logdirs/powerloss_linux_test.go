@@ -16,8 +16,8 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs/powerloss"
 )
 

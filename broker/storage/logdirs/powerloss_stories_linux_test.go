@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // killSoon is the name of a scripted step that kills the broker within its next few file system calls.

@@ -3,9 +3,9 @@ package logdirs
 import (
 	"slices"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 )
 
 // A purge is not in the metadata log. Each broker remembers the latest ones, for the deletions that it has yet to apply and for the brokers that were down.

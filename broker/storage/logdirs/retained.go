@@ -7,12 +7,12 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

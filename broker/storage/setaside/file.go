@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"io"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/sidecar"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"slices"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 	"kvorum/internal/vfs"
 )
 

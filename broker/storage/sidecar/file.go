@@ -11,9 +11,9 @@ import (
 	"errors"
 	"strings"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 )
 
 // File is one kind of file.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/figures"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 func main() {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/figures"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 const benchmarksPage, readmePage = "docs/reference/benchmarks.md", "README.md"

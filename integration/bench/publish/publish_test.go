@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/figures"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // readFiles returns the content of the repository's files that match a pattern.

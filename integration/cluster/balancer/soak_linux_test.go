@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // TestAddAndRemoveControllers grows a quorum of combined nodes from one voter to three and shrinks it again under load, killing a node during each

@@ -17,7 +17,7 @@ import (
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testterminal"
+	"kvorum/internal/testkit/testterminal"
 )
 
 // waitTimeout limits each wait for an operation that normally takes a second or two.

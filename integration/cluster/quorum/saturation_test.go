@@ -18,7 +18,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestStableOnSaturatedDisk writes and fsyncs large files on the nodes' disk.

@@ -13,7 +13,7 @@ import (
 
 	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestRecoverySpeed recovers the quorum of a cluster with KVORUM_PARTITIONS partitions on two brokers, and logs the duration of each step.

@@ -22,7 +22,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // author is a user with a specific client library, and with a distinct source address if the library can set one.

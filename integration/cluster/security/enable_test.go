@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/config"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // steps returns the properties blocks of the manual's procedure for securing a running cluster, one per rolling restart.

@@ -14,8 +14,8 @@ import (
 	"kvorum/config/jaas"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testkdc"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testkdc"
+	"kvorum/internal/testkit/testoauth"
 	"kvorum/security/login"
 )
 

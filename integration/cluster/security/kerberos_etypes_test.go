@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/kdc"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/security/kerberos"
 	"kvorum/security/login"
 )

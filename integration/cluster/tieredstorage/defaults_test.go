@@ -14,7 +14,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestManualWithDefaultSettings follows the manual on the README's cluster, with no broker config other than the URL of the store. The records are older than

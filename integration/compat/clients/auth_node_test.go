@@ -19,8 +19,8 @@ import (
 	"kvorum/config"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // authCase is one combination of an authentication method and a TLS version for a client. The client produces to the topic Name, consumes in the

@@ -11,7 +11,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // runJavaAuth runs a case with the Java client. All cases share one JVM.

@@ -14,8 +14,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testoauth"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testoauth"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestConsumerProtocol runs consumers with the consumer group protocol (KIP-848). librdkafka consumes the records that it produced. The Java client

@@ -16,7 +16,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestConnectAfterCutovers moves a Kafka Connect worker between two clusters. A worker starts only after it has read its three topics to the end. It must

@@ -8,8 +8,8 @@ import (
 
 	"kvorum/config"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testaws"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testaws"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/security/mskiam"
 )
 

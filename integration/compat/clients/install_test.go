@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // kafkaJS is the package version to download.

@@ -10,7 +10,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestStreams counts records by key with Kafka Streams and exactly-once semantics while the node is killed and restarted. Each count of each key must

@@ -16,7 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // producers lists the transactional clients. Each aborts one transaction and commits another that contains the job's values. If the job has a group,

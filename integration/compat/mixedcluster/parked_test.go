@@ -12,7 +12,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestParkedFetchesWithApacheBrokers runs enough kvorum brokers for them to park their fetches, and two Apache Kafka brokers, which keep polling. Every

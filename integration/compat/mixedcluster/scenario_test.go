@@ -16,7 +16,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // update makes the test write the output for Apache Kafka's controllers to testdata.

@@ -25,7 +25,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
 	"kvorum/internal/clock"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // tieredLogStart is above zero, so that a new replica first gets OFFSET_OUT_OF_RANGE and must not take the leader's local start offset as its own.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // TestListenerConfigs requests dynamic changes to the security configs of a running broker's SASL_SSL listener.

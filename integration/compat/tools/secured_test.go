@@ -14,8 +14,8 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/printed"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testtier"
 )
 
 // securedNode is a kvorum or Apache Kafka node with an authorizer and a SASL_SSL listener. The super user admin has the password "secret".

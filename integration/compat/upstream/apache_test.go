@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // minPassed is the number of cases that must pass in a complete run. It detects a change that makes the runner overlook tests.

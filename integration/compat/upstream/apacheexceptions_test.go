@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 const exceptionsFile = "testdata/apache-kafka-exceptions.yaml"

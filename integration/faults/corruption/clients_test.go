@@ -16,7 +16,7 @@ import (
 	"github.com/segmentio/kafka-go/sasl/scram"
 
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/security/login"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testparallel"
+	"kvorum/internal/testkit/testparallel"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/batch"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // latestTiered is the ListOffsets timestamp of KIP-1005.

@@ -16,7 +16,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // The topics whose last records are set aside. A short copy fits in one page, so a zeroed page destroys its header.

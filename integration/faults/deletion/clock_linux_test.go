@@ -12,7 +12,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock/jump"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // formatWithClocks is like format, and also returns a function that sets how far a node's wall clock is ahead.

@@ -3,7 +3,7 @@ package dependencies
 import (
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestAuditTopicOutage has no separate hang, because a partition whose leader hangs gets a new leader.

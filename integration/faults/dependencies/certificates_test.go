@@ -19,8 +19,8 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testtier"
 )
 
 // awaitHealthOutput waits until `kvorum cluster health` prints all texts, whatever its exit status.

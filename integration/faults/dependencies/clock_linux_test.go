@@ -9,7 +9,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/clock/jump"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestClockOutage steps the clock of the first active controller. A clock that hangs is one that has fallen behind.

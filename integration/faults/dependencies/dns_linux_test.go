@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testdns"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestDNS runs the README's cluster with host names. As on Kubernetes, a node's hosts file has only its own name. The clients' hosts file has all names.

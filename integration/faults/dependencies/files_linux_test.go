@@ -18,8 +18,8 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
-	"kvorum/internal/testoauth"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testoauth"
+	"kvorum/internal/testkit/testtier"
 )
 
 // directory simulates the outages of a network file system, by covering a directory with a FUSE mount that has no server. It needs a mount namespace.

@@ -11,8 +11,8 @@ import (
 	"kvorum/config"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
-	"kvorum/internal/testkdc"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testkdc"
+	"kvorum/internal/testkit/testtier"
 )
 
 // startWithKerberos starts the README's cluster with Kerberos between the nodes, and returns its KDC and the KDC's proxy. Each node has its own service

@@ -16,8 +16,8 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testoauth"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testoauth"
+	"kvorum/internal/testkit/testtier"
 )
 
 var oauthLogin = fmt.Sprintf(

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/protocol/batch"
 )
 

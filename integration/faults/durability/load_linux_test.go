@@ -13,7 +13,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestCommitLoop runs short transactions from Java 4.4 producers. That client occasionally sends EndTxn before the transaction's only record, and the

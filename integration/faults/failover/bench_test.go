@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testtier"
 )
 
 // failoverLimit is how long a round waits for the load to resume. It exceeds 1.5 times replica.lag.time.max.ms, the longest that an ISR takes to shrink.

@@ -16,8 +16,8 @@ import (
 	"kvorum/config/jaas"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 )
 
 // The tuned client configs. KVORUM_JAVA_CONFIGS and KVORUM_LIBRDKAFKA_CONFIGS replace them.

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // commandGoal is the time within which a status command should finish while one machine has failed.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // Parts of the nodes' log messages.

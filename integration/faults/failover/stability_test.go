@@ -12,7 +12,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const resignedMessage = "no longer the active controller"

@@ -20,7 +20,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testseeds"
+	"kvorum/internal/testkit/testseeds"
 )
 
 // The topologies and implementations, as KVORUM_TOPOLOGY and KVORUM_BROKER name them.

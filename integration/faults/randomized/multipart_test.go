@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/remote/core"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"kvorum/integration/kit/history"
 	"kvorum/integration/kit/process"
 	"kvorum/internal/planted"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs/powerloss"
 )
 

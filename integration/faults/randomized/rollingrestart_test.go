@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestRollingRestart restarts each node of the reference cluster with a clean shutdown under load. No client may see an error.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 )
 
 // LastRelease is the commit of the latest release, from which the tests upgrade and to which they downgrade. LastVersion is its version.

@@ -19,8 +19,8 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 )
 
 // Node is a kvorum node. It also acts as a broker if it has a client listener. Set its fields before calling Format and Start.

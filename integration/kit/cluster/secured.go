@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kvorum/config"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // Secured configures a secured cluster, in which all client, broker and controller connections use TLS and SCRAM authentication. It works for both

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // insideEnv is the environment variable that marks the process running in its own mount namespace.

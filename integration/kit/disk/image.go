@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

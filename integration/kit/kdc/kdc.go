@@ -13,7 +13,7 @@ import (
 
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // Realm is the realm of the KDC.

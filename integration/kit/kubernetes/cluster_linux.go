@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 )
 
 // Timeout limits a command or a wait. It allows for a rolling restart on a busy machine.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // victimVariable makes TestClusterIsRemovedWhenItsTestIsKilled act as the test that is killed.

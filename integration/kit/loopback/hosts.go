@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // hostPorts is the number of consecutive ports that Hosts finds free on each host.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // Command is one shell command of a page.

@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // Outside is the host number of the test process.

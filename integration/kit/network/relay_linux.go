@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

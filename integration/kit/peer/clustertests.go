@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // ClusterTestJars returns the directory with the jars of a release's own integration tests and their dependencies, downloading them if necessary.

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/internal/testinstall"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testinstall"
+	"kvorum/internal/testkit/testtier"
 )
 
 // confluentKafka is the pip requirement for the Python package that bundles librdkafka.

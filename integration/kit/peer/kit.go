@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // Version is a release of Apache Kafka.

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // StartStreams runs a Kafka Streams application from a Java source file until the test ends or the application is stopped. The application must exit

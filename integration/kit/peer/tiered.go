@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

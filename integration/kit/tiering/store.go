@@ -11,7 +11,7 @@ import (
 
 	"kvorum/broker/remote/bucket"
 	"kvorum/config"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 // Prefix is the prefix of all object keys.

@@ -14,7 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // The topics of a migration.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog/nodedir"
 )
 

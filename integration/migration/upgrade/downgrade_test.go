@@ -16,7 +16,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestDowngradeOfATieredCluster upgrades the README's cluster from 0.9.0 with a tiered topic. Release 9e5e26f, which would delete the remote segments, must

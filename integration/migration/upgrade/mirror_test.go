@@ -9,7 +9,7 @@ import (
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestMirrorDuringAnUpgrade promotes one topic of a mirror after each step of a rolling upgrade from 0.9.0. Only the last one gets no producer barrier.

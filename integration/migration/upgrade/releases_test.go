@@ -16,7 +16,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // olderReleases lists the releases before the last one. Every later version must be able to open their data too.

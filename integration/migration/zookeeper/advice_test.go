@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 	"kvorum/migration"
 )
 

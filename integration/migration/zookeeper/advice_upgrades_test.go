@@ -14,7 +14,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration"
 	"kvorum/migration/kraft"
 	"kvorum/migration/progress"

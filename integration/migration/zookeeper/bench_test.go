@@ -19,7 +19,7 @@ import (
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"
 )

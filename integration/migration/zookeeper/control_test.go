@@ -15,7 +15,7 @@ import (
 
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/convert"

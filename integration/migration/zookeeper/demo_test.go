@@ -19,7 +19,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/screen"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"

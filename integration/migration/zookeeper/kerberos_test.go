@@ -18,7 +18,7 @@ import (
 	"kvorum/integration/kit/kdc"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration/zk"
 	"kvorum/security/login"
 )

@@ -14,8 +14,8 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
-	"kvorum/internal/testterminal"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testterminal"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration/progress"
 	"kvorum/migration/zk"
 	"kvorum/migration/znode"

@@ -18,9 +18,9 @@ import (
 
 	"kvorum/admin"
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testseeds"
-	"kvorum/internal/testterminal"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testseeds"
+	"kvorum/internal/testkit/testterminal"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/migration"
 	"kvorum/migration/driver"
 	"kvorum/migration/progress"

@@ -17,7 +17,7 @@ import (
 	client "github.com/go-zookeeper/zk"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration/convert"

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // kraftSecurity holds the security configs of a KRaft cluster's nodes and clients. It is empty for an unsecured cluster.

@@ -17,7 +17,7 @@ import (
 	"kvorum/config"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 	"kvorum/metadatalog/image"
 	"kvorum/migration/export"
 	"kvorum/migration/zk"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // confirm checks that the preview of an action contains each of the given texts, and then applies the action.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // waitTimeout limits the wait for one browser response or one page load.

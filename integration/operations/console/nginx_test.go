@@ -14,8 +14,8 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testtier"
 )
 
 // nginxConfig runs nginx as one process that writes only below its prefix directory. The location block is the one in docs/operate/console.md.

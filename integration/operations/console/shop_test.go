@@ -18,7 +18,7 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testoauth"
+	"kvorum/internal/testkit/testoauth"
 )
 
 // shop is the reference cluster with the topics, users, producers and consumers of a fictional shop.

@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // composeFile is the subset of a Compose file that these tests use.

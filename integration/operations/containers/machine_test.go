@@ -13,7 +13,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // container is the specification of a container.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"kvorum/config"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // secure configures a pod with an authorizer, mutual TLS for the controllers, and SASL over TLS for the brokers. The pod's certificate is valid only for the

@@ -9,7 +9,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestREADME is the end-to-end test of the default tier. It builds both of the README's clusters with the README's commands.

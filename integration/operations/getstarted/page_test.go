@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/manual"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // step is one block of commands on a page.

@@ -23,7 +23,7 @@ import (
 	"kvorum/integration/kit/manual"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // The commands that the test does not simply run to completion.

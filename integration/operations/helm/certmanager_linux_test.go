@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/security/authority"
 )
 

@@ -3,7 +3,7 @@ package helm
 import (
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestChangingTheAdminPassword follows the manual's procedure for replacing the generated password.

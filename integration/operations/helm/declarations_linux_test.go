@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestDrainingEveryNode drains the nodes in turn, as an upgrade of Kubernetes does. Each drain starts as soon as the previous node is uncordoned, so only the

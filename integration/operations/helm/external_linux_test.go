@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestLoadBalancersAndScaleDown installs a secured cluster of four brokers behind load balancers, uses it, and removes a broker that has data.

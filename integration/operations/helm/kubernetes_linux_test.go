@@ -10,7 +10,7 @@ import (
 	"time"
 
 	kube "kvorum/integration/kit/kubernetes"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 const namespace = "kafka"

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // awaitWaitingController waits until a pod reports that it needs the quorum, and checks that its server has not started.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/manual"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // followManual runs the commands of the given blocks in a section of the maintenance page, and returns their output. replacements has pairs of a

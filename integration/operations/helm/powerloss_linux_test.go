@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestPowerLossDuringRollout cuts the power of the node whose broker a rollout restarts last, while the rollout restarts the first pods. Two nodes are then

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const ownCAs = "--set tls.caSecret=kafka-ca,tls.raftCASecret=kafka-raft-ca "

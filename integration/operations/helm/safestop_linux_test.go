@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	kube "kvorum/integration/kit/kubernetes"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // tolerateFault is the change that repairs a pod after breakPod.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestScaling follows a cluster through scale-ups, a drain that cannot finish, a scale-down together with a rolling update, and a rollback.

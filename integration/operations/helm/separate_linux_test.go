@@ -7,8 +7,8 @@ import (
 	"time"
 
 	kube "kvorum/integration/kit/kubernetes"
-	"kvorum/internal/testminio"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testminio"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestSeparateControllers runs a cluster with separate controllers, node ports, tiered storage and a console Ingress through a rolling update, the loss of

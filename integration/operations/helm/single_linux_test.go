@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	kube "kvorum/integration/kit/kubernetes"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // TestUnsecuredSingleNode installs the smallest cluster, and checks that its data survives an upgrade. Writes stall while the only broker restarts.

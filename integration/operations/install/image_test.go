@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 const imageSection = "Container image"

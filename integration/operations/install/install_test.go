@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testrepo"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testrepo"
+	"kvorum/internal/testkit/testtier"
 )
 
 const installPage, buildHeading = "docs/get-started/install.md", "Building the packages"

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"kvorum/integration/kit/manual"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // inlineCommand matches a command in a sentence or table: a word with arguments.

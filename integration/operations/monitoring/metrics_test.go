@@ -21,7 +21,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // waitTimeout limits each wait for an operation that normally takes seconds.

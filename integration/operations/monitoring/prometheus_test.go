@@ -21,7 +21,7 @@ import (
 
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 // prometheus is a real Prometheus server configured with the files in deploy/monitoring.

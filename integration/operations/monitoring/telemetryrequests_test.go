@@ -13,7 +13,7 @@ import (
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )

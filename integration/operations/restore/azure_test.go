@@ -13,7 +13,7 @@ import (
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testazure"
+	"kvorum/internal/testkit/testazure"
 )
 
 // TestAzure tiers a topic with the configs of Aiven's plugin, reads it back, and restores it on a node that is configured with a URL. The endpoint has

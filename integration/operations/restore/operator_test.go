@@ -18,7 +18,7 @@ import (
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"kvorum/config"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // checkInventory compares names with a file of path.Match patterns. Each paragraph of the file starts with a comment that gives the reason. If a line

@@ -10,7 +10,7 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/tiering"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 // CatalogTopic records the remote segments. The guarantee lets it grow without a limit.

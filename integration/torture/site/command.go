@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 // commandTimeout is the time after which the operator kills a command.

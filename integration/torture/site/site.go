@@ -19,8 +19,8 @@ import (
 	"kvorum/integration/kit/network"
 	"kvorum/integration/kit/tiering"
 	"kvorum/integration/torture/timeline"
-	"kvorum/internal/testdns"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testdns"
+	"kvorum/internal/testkit/testminio"
 )
 
 // maxHosts limits the machines that exist at the same time.

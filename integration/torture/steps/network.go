@@ -12,7 +12,7 @@ import (
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/clock"
-	"kvorum/internal/testminio"
+	"kvorum/internal/testkit/testminio"
 )
 
 var networkFaults = []kind{

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/textsum"
 )
 
 // Segment describes a segment file and its indexes.

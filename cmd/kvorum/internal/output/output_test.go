@@ -14,7 +14,7 @@ import (
 	"kvorum/admin/metadata"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/testtier"
+	"kvorum/internal/testkit/testtier"
 )
 
 func TestEscapedJSONAndYAMLDecodeToTheSameValue(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/cmd/kvorum/internal/logbuffer"
 	"kvorum/cmd/kvorum/internal/redact"
 	"kvorum/config"
 	"kvorum/config/external"
-	"kvorum/internal/logbuffer"
 	"kvorum/node"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lni/dragonboat/v4/raftpb"
 
-	"kvorum/internal/testcert"
+	"kvorum/internal/testkit/testcert"
 )
 
 // Messages to a restarted controller are delivered, starting with the first one. Messages sent while the controller cannot receive them are dropped

@@ -12,8 +12,8 @@ import (
 	"github.com/lni/dragonboat/v4/raftpb"
 
 	"kvorum/internal/kafka"
-	"kvorum/internal/testcert"
-	"kvorum/internal/testleak"
+	"kvorum/internal/testkit/testcert"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/quorum/raft/internal/membership"
 )
 

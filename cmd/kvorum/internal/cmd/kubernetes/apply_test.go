@@ -12,7 +12,7 @@ import (
 	"kvorum/admin/declared"
 	"kvorum/admin/reconcile"
 	"kvorum/broker/kvorumtest"
-	"kvorum/internal/testwait"
+	"kvorum/internal/testkit/testwait"
 )
 
 const (

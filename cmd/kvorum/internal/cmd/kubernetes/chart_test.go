@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"kvorum/cmd/kvorum/internal/cmd/version"
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 // The chart's default image tag is its appVersion, and the chart passes flags that only the matching binary is known to have.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/internal/testrepo"
+	"kvorum/internal/testkit/testrepo"
 )
 
 func TestVersionOfBuild(t *testing.T) {
