@@ -16,6 +16,7 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/listener"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/protocol/owntag"
 )
 
 // Controllers that have all lost their volumes cannot tell that from a first start, and form a quorum. They find out when a broker fetches an offset that
@@ -66,7 +67,7 @@ func (c *controllerRole) secondClusterGuard() listener.Interceptor {
 // examineFetch considers only kvorum nodes, because they store only committed records, whereas a tool may fetch any offset.
 func (c *controllerRole) examineFetch(ctx context.Context, req *kmsg.FetchRequest) {
 	fromNode := false
-	req.UnknownTags.Each(func(tag uint32, _ []byte) { fromNode = fromNode || tag == kafka.TagRegularFetch })
+	req.UnknownTags.Each(func(tag uint32, _ []byte) { fromNode = fromNode || tag == owntag.RegularFetch })
 	if !fromNode || len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
 		return
 	}

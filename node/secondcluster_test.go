@@ -14,6 +14,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
+	"kvorum/protocol/owntag"
 )
 
 // fetchBeyondTheEnd returns a Fetch for an offset that a new quorum has not written.
@@ -22,7 +23,7 @@ func fetchBeyondTheEnd(cluster string, replica int32, fromNode bool) *kmsg.Fetch
 	req.Version, req.ReplicaState.ID = 17, replica
 	req.Topics[0].Partitions[0].FetchOffset = 1 << 40
 	if fromNode {
-		req.UnknownTags.Set(kafka.TagRegularFetch, nil)
+		req.UnknownTags.Set(owntag.RegularFetch, nil)
 	}
 	return req
 }

@@ -18,7 +18,7 @@ import (
 type Key int16
 
 // FirstOwnKey is the first API key of kvorum-specific requests (migration, recovery, maintenance). These requests use Kafka's framing and have the
-// same kind of table entries. They are omitted from the API keys in ApiVersions responses; clients discover them with TagOwnRequests.
+// same kind of table entries. They are omitted from the API keys in ApiVersions responses; clients discover them with owntag.OwnRequests.
 const FirstOwnKey Key = 20000
 
 // String returns the API's name.
@@ -99,8 +99,8 @@ func Lookup(k Key) (*API, bool) {
 	switch {
 	case k >= 0 && int(k) < len(table):
 		return &table[k], true
-	case k >= FirstOwnKey && int(k-FirstOwnKey) < len(own):
-		return &own[k-FirstOwnKey], true
+	case own[k] != nil:
+		return &own[k].API, true
 	}
 	return nil, false
 }

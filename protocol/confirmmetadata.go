@@ -10,26 +10,19 @@ import (
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // A broker sends ConfirmMetadata to the active controller before it deletes records (docs/internals/design/0024-deletion.md).
 
-const (
-	// TagDeletionNote is a tagged field of a partition in the Fetch requests and responses between replicas. It holds a deletion.Note. Apache Kafka and
-	// earlier releases ignore it.
-	TagDeletionNote = 20007
-	// tagWallClock is a tagged field of a Fetch request for the metadata log. It holds the sender's wall-clock time in milliseconds, as 8 bytes.
-	tagWallClock = 20008
-)
-
 // SetWallClock adds the sender's wall-clock time to a Fetch request for the metadata log.
 func SetWallClock(req *kmsg.FetchRequest, nowMs int64) {
-	req.UnknownTags.Set(tagWallClock, binary.BigEndian.AppendUint64(nil, uint64(nowMs)))
+	req.UnknownTags.Set(owntag.WallClock, binary.BigEndian.AppendUint64(nil, uint64(nowMs)))
 }
 
 // WallClock returns the time that SetWallClock has added, and whether the request has one.
 func WallClock(req *kmsg.FetchRequest) (nowMs int64, ok bool) {
-	value, _ := Tagged(&req.UnknownTags, tagWallClock)
+	value, _ := Tagged(&req.UnknownTags, owntag.WallClock)
 	if len(value) < 8 {
 		return 0, false
 	}

@@ -24,23 +24,12 @@ func NewDocumentRequest(k Key, subject string, document []byte) *DocumentRequest
 	return &DocumentRequest{key: k, Subject: subject, Document: document}
 }
 
-// documentLimits returns the limits for the document of a request. The default fits 1,000 of the longest topic names, or 4,000 faults.
+// documentLimits returns the limits for the document of a request.
 func documentLimits(k Key) jsondoc.Limits {
-	switch k {
-	case KeyRestoreTopic, KeyRestoreUser, KeyRecoverQuorum: // These list all partitions of a topic, or all users.
-		limits := jsondoc.Request(DefaultMaxFrame)
-		limits.Elements *= 4
-		return limits
-	case KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeySetAsideRecords, KeyDeletedTopics:
-		return jsondoc.Request(4 << 20)
-	case KeyDescribeRetentionHolds, KeyAlterRetentionHolds: // This fits MaxRetentionHoldTopics of the longest names.
-		return jsondoc.Request(512 << 10)
-	case KeyDescribeClients: // The filters are compared with every connection.
-		return jsondoc.Request(16 << 10)
-	case KeyAlterBalancer: // The change is stored in the metadata log.
-		return jsondoc.Request(8 << 10)
+	if a, ok := own[k]; ok {
+		return a.body.limits
 	}
-	return jsondoc.Request(256 << 10)
+	return usualDocument.limits
 }
 
 // Decode decodes the document within the limits of its API. It ignores unknown fields.

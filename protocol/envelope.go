@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // Principal identifies the sender of a request (KafkaPrincipal).
@@ -25,9 +26,6 @@ func (p Principal) String() string { return p.Type + ":" + p.Name }
 
 // ForwardID is a random ID that all attempts to forward one request share, so that the controllers execute it only once.
 type ForwardID [16]byte
-
-// TagForwardID is the tagged field of an Envelope request that holds a ForwardID. Apache Kafka and earlier releases ignore it.
-const TagForwardID = 20010
 
 // Overhead returns the bytes by which the size and the cost of a request may exceed a listener's limits. A controller must accept the Envelope around
 // any request that a broker with the same limits accepts, because the broker would otherwise send it again until it times out.
@@ -77,7 +75,7 @@ func OpenEnvelope(env *kmsg.EnvelopeRequest, served func(Key, int16) error) (Env
 	if err != nil {
 		return e, errcode.New(errcode.UnsupportedVersion, "cannot decode the request in the envelope: %v", err)
 	}
-	if id, _ := Tagged(&env.UnknownTags, TagForwardID); len(id) == len(ForwardID{}) {
+	if id, _ := Tagged(&env.UnknownTags, owntag.ForwardID); len(id) == len(ForwardID{}) {
 		e.Request.ForwardID = ForwardID(id)
 	}
 	return e, nil

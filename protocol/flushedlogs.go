@@ -7,12 +7,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
 const (
-	// tagFlushedLogs is a tagged field of the BrokerRegistration request. It holds an 8-byte broker epoch, a byte that is 1 after a reboot, and topic names
-	// that are separated by commas. A controller that ignores it treats the registration as one after an unclean shutdown.
-	tagFlushedLogs    = 20030
 	flushedHeadBytes  = 9
 	maxFlushedLogsTag = 64 << 10
 )
@@ -34,12 +32,12 @@ func SetFlushedLogs(req *kmsg.BrokerRegistrationRequest, f FlushedLogs) {
 		rebooted = 1
 	}
 	value := append(binary.BigEndian.AppendUint64(nil, uint64(f.Epoch)), rebooted)
-	req.UnknownTags.Set(tagFlushedLogs, append(value, strings.Join(f.Except, ",")...))
+	req.UnknownTags.Set(owntag.FlushedLogs, append(value, strings.Join(f.Except, ",")...))
 }
 
 // FlushedLogsIn returns the statement in a registration. ok is false if there is none, or if it is malformed.
 func FlushedLogsIn(req *kmsg.BrokerRegistrationRequest) (f FlushedLogs, ok bool) {
-	value, _ := Tagged(&req.UnknownTags, tagFlushedLogs)
+	value, _ := Tagged(&req.UnknownTags, owntag.FlushedLogs)
 	if len(value) < flushedHeadBytes || len(value) > maxFlushedLogsTag {
 		return f, false
 	}

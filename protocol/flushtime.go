@@ -5,25 +5,23 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/protocol/owntag"
 )
 
-const (
-	// tagFlushTime is a tagged field of a follower's Fetch request. It holds the milliseconds, in 4 bytes, that the follower needs to flush a response.
-	tagFlushTime = 20031
-	// minFlushTime keeps the field out of the requests of followers with fast disks.
-	minFlushTime = 5 * time.Millisecond
-)
+// minFlushTime keeps owntag.FlushTime out of the requests of followers with fast disks.
+const minFlushTime = 5 * time.Millisecond
 
 // SetFlushTime tells the leader how long the follower's recent flushes have taken.
 func SetFlushTime(req *kmsg.FetchRequest, d time.Duration) {
 	if d >= minFlushTime {
-		req.UnknownTags.Set(tagFlushTime, binary.BigEndian.AppendUint32(nil, uint32(d.Milliseconds())))
+		req.UnknownTags.Set(owntag.FlushTime, binary.BigEndian.AppendUint32(nil, uint32(d.Milliseconds())))
 	}
 }
 
 // FlushTimeIn returns the duration that SetFlushTime has set, or 0.
 func FlushTimeIn(req *kmsg.FetchRequest) time.Duration {
-	value, _ := Tagged(&req.UnknownTags, tagFlushTime)
+	value, _ := Tagged(&req.UnknownTags, owntag.FlushTime)
 	if len(value) < 4 {
 		return 0
 	}

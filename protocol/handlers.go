@@ -180,7 +180,7 @@ func (h *Handlers[H]) APIVersions(req *kmsg.ApiVersionsRequest, f Features) *kms
 	return resp
 }
 
-// announced returns the bound and built-in APIs, sorted by key. It omits kvorum-specific requests, which are listed in TagOwnRequests instead.
+// announced returns the bound and built-in APIs, sorted by key. It omits kvorum-specific requests, which are listed in owntag.OwnRequests instead.
 func (h *Handlers[H]) announced() []kmsg.ApiVersionsResponseApiKey {
 	keys := make([]kmsg.ApiVersionsResponseApiKey, 0, len(h.bound)+len(builtinAPIs))
 	for k, b := range h.bound {

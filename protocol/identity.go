@@ -6,25 +6,22 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
-// tagIdentity is a tagged field of ApiVersions. It is empty in a request, and holds the node ID and the cluster ID in the response. KIP-1242 cannot
-// replace it, because a node that skips that check, as every controller does, responds like the expected node.
-const tagIdentity = 20017
-
 // QueryIdentity asks the receiver of a request to identify itself. On a SASL listener, the receiver does so only after authentication.
-func QueryIdentity(req *kmsg.ApiVersionsRequest) { req.UnknownTags.Set(tagIdentity, nil) }
+func QueryIdentity(req *kmsg.ApiVersionsRequest) { req.UnknownTags.Set(owntag.Identity, nil) }
 
 // identify responds to QueryIdentity.
 func (f *Features) identify(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersionsResponse) {
-	if _, queried := Tagged(&req.UnknownTags, tagIdentity); queried && f.ClusterID != "" {
-		resp.UnknownTags.Set(tagIdentity, append(binary.BigEndian.AppendUint32(nil, uint32(f.NodeID)), f.ClusterID...))
+	if _, queried := Tagged(&req.UnknownTags, owntag.Identity); queried && f.ClusterID != "" {
+		resp.UnknownTags.Set(owntag.Identity, append(binary.BigEndian.AppendUint32(nil, uint32(f.NodeID)), f.ClusterID...))
 	}
 }
 
 // IdentityIn returns the response to QueryIdentity. ok is false if the node runs Apache Kafka or an earlier release.
 func IdentityIn(resp *kmsg.ApiVersionsResponse) (clusterID string, node kafka.NodeID, ok bool) {
-	value, _ := Tagged(&resp.UnknownTags, tagIdentity)
+	value, _ := Tagged(&resp.UnknownTags, owntag.Identity)
 	if len(value) <= 4 {
 		return "", kafka.NoNode, false
 	}

@@ -1,67 +1,141 @@
 package protocol
 
 import (
-	"strconv"
+	"fmt"
 
-	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/protocol/tagged"
+	"kvorum/internal/bounded/jsondoc"
 )
 
-// The API keys of kvorum-specific requests.
-const (
-	KeyDescribeMigration = FirstOwnKey + iota
-	KeyAlterMigration
-	KeyGetReplicaLogInfo
-	KeyRecoverQuorum
-	KeyDeletedTopics
-	KeyRestoreTopic
-	KeyRestoreUser
-	KeyDescribeProblems
-	KeyReadMetadataLog
-	KeySetAsideRecords
-	KeyReportFaults
-	KeyDescribeRemoteStorage
-	KeyDescribeBalancer
-	KeyAlterBalancer
-	KeyDescribeLoad
-	KeyDescribeGuardrails
-	KeyAlterGuardrails
-	KeyDescribeClients
-	KeyDescribeMirrors
-	KeyAlterMirror
-	KeySyncMirror
-	KeyReportMirror
-	KeyDescribeRetentionHolds
-	KeyAlterRetentionHolds
-	KeyConfirmMetadata
-	KeyDescribeScrub
-	KeyStartScrub
-	KeyCompareReplica
-	KeySkipCorruptRecords
+// The kvorum-specific APIs. Running nodes use the keys, so a key never changes and is not reused after its API is removed.
+var (
+	KeyDescribeMigration = declare(20000, "DescribeMigration", structured[DescribeMigrationRequest]("T"), API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
+	KeyAlterMigration = declare(20001, "AlterMigration", structured[AlterMigrationRequest]("14T"), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeyGetReplicaLogInfo = declare(20002, "GetReplicaLogInfo", structured[GetReplicaLogInfoRequest]("<u<4>T>T"), API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: replica})
+	KeyRecoverQuorum = declare(20003, "RecoverQuorum", hugeDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
+	KeyDeletedTopics = declare(20004, "DeletedTopics", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
+	KeyRestoreTopic = declare(20005, "RestoreTopic", hugeDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeyRestoreUser = declare(20006, "RestoreUser", hugeDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeyDescribeProblems = declare(20007, "DescribeProblems", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
+	// The metadata log contains password hashes and sensitive configs, which Apache Kafka serves only on the controller listener.
+	KeyReadMetadataLog = declare(20008, "ReadMetadataLog", usualDocument, API{
+		Listeners: everywhere, Audit: AuditExport, OnBroker: replica, OnController: clusterAction, Forwardable: true})
+	KeySetAsideRecords = declare(20009, "SetAsideRecords", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange,
+		OnBroker: byDocument(16<<10, "DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")})
+	KeyReportFaults = declare(20010, "ReportFaults", usualDocument, API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
+	KeyDescribeRemoteStorage = declare(20011, "DescribeRemoteStorage", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: byDocument(256<<10, "DESCRIBE on each TOPIC")})
+	KeyDescribeBalancer = declare(20012, "DescribeBalancer", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
+	// The document is small because the change is stored in the metadata log.
+	KeyAlterBalancer = declare(20013, "AlterBalancer", documentOf(8<<10), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeyDescribeLoad = declare(20014, "DescribeLoad", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction})
+	KeyDescribeGuardrails = declare(20015, "DescribeGuardrails", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: byDocument(256<<10, "DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true})
+	KeyAlterGuardrails = declare(20016, "AlterGuardrails", usualDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	// The document is small because its filters are compared with every connection.
+	KeyDescribeClients = declare(20017, "DescribeClients", documentOf(16<<10), API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)})
+	KeyDescribeMirrors = declare(20018, "DescribeMirrors", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
+	KeyAlterMirror = declare(20019, "AlterMirror", documentOf(4<<20), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeySyncMirror = declare(20020, "SyncMirror", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
+	KeyReportMirror = declare(20021, "ReportMirror", documentOf(4<<20), API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
+	KeyDescribeRetentionHolds = declare(20022, "DescribeRetentionHolds", holdsDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
+	KeyAlterRetentionHolds = declare(20023, "AlterRetentionHolds", holdsDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
+	KeyConfirmMetadata = declare(20024, "ConfirmMetadata", usualDocument, API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
+	KeyDescribeScrub = declare(20025, "DescribeScrub", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
+	KeyStartScrub = declare(20026, "StartScrub", usualDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
+	KeyCompareReplica = declare(20027, "CompareReplica", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction})
+	KeySkipCorruptRecords = declare(20028, "SkipCorruptRecords", usualDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
 )
 
-// TagQuorumChanges is a tagged field of the DescribeQuorum response that only kvorum controllers set. It is one byte, which is 1 if the voter set has
-// been changed. Controllers of releases that do not support voter changes cannot start in such a quorum. Apache Kafka clients ignore the field.
-const TagQuorumChanges = 20000
+// ownBody describes the request of a kvorum-specific API, which is validated against its shape like Kafka's.
+type ownBody struct {
+	shape      string // in the format of shapes.txt
+	newRequest func(Key) kmsg.Request
+	limits     jsondoc.Limits
+}
 
-// TagRegisteredControllers is a tagged field of the DescribeQuorum response that kvorum controllers set from metadata.version 4.4-IV2. It holds the
-// IDs of the controllers that UnregisterController can remove, as 4 bytes each.
-const TagRegisteredControllers = 20001
+// usualDocumentBytes fits 1,000 of the longest topic names, or 4,000 faults.
+const usualDocumentBytes = 256 << 10
 
-// TagRaftAddress is a tagged field of each node in the DescribeQuorum response. kvorum controllers set it to the voter's Raft address, as host:port,
-// if the voter set has that address.
-const TagRaftAddress = 20011
+var (
+	usualDocument = documentOf(usualDocumentBytes)
+	// holdsDocument fits MaxRetentionHoldTopics of the longest names.
+	holdsDocument = documentOf(512 << 10)
+	// hugeDocument can list all partitions of a topic, or all users.
+	hugeDocument = func() ownBody {
+		body := documentOf(DefaultMaxFrame)
+		body.limits.Elements *= 4
+		return body
+	}()
+)
 
-// TagRebalances is a tagged field that only kvorum brokers recognize; other brokers ignore it. In a DescribeGroups request, it requests the rebalance
-// history, which each group in the response carries as a JSON list under the same tag (package protocol/rebalancelog). In a ListGroups request, it
-// requests the names of the groups that are in a rebalance loop.
-const TagRebalances = 20002
+// documentOf returns the body of a DocumentRequest whose document has at most maxBytes.
+func documentOf(maxBytes int) ownBody {
+	return ownBody{"cdT", func(k Key) kmsg.Request { return NewDocumentRequest(k, "", nil) }, jsondoc.Request(maxBytes)}
+}
 
-// TagDecommissioned is a tagged field of the BrokerRegistration response, without a value. It tells a broker that its INVALID_REGISTRATION error is due
-// to a decommission, because the response has no error message. Apache Kafka and earlier releases ignore it.
-const TagDecommissioned = 20005
+// structured returns the body of a request that has its own type R.
+func structured[R any, P interface {
+	*R
+	kmsg.Request
+}](shape string) ownBody {
+	return ownBody{shape, func(Key) kmsg.Request { return P(new(R)) }, jsondoc.Request(usualDocumentBytes)}
+}
+
+// ownAPI is the table entry of a kvorum-specific API.
+type ownAPI struct {
+	API
+	body ownBody
+}
+
+// own holds the declared APIs. It does not change after the package is initialized.
+var own = map[Key]*ownAPI{}
+
+// declare adds an API to own and returns its key. A duplicate key panics when any program or test starts.
+func declare(k Key, name string, body ownBody, api API) Key {
+	if other, taken := own[k]; taken {
+		panic(fmt.Sprintf("protocol: %s and %s have the same API key %d", other.Name, name, int16(k)))
+	}
+	api.Key, api.Name = k, name
+	own[k] = &ownAPI{api, body}
+	return k
+}
+
+// NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
+func NewRequest(k Key) kmsg.Request {
+	if k >= FirstOwnKey && own[k] != nil {
+		return own[k].body.newRequest(k)
+	}
+	return kmsg.RequestForKey(int16(k))
+}
 
 // Tagged returns the value of a tagged field and whether it is present.
 func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
@@ -71,98 +145,6 @@ func Tagged(tags *kmsg.Tags, tag uint32) (value []byte, ok bool) {
 		}
 	})
 	return value, ok
-}
-
-// own holds the table entries of kvorum-specific requests, indexed by key minus FirstOwnKey. These requests have shapes and are validated like
-// Kafka's.
-var own = [...]API{
-	{Key: KeyDescribeMigration, Name: "DescribeMigration", Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: describe, OnController: describe, Forwardable: true},
-	{Key: KeyAlterMigration, Name: "AlterMigration", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyGetReplicaLogInfo, Name: "GetReplicaLogInfo", Listeners: brokers, Audit: AuditDenials, OnBroker: replica},
-	{Key: KeyRecoverQuorum, Name: "RecoverQuorum", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
-	{Key: KeyDeletedTopics, Name: "DeletedTopics", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
-	{Key: KeyRestoreTopic, Name: "RestoreTopic", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyRestoreUser, Name: "RestoreUser", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyDescribeProblems, Name: "DescribeProblems", Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: describe, OnController: describe, Forwardable: true},
-	// The metadata log contains password hashes and sensitive configs, which Apache Kafka serves only on the controller listener.
-	{Key: KeyReadMetadataLog, Name: "ReadMetadataLog", Listeners: everywhere, Audit: AuditExport,
-		OnBroker: replica, OnController: clusterAction, Forwardable: true},
-	{Key: KeySetAsideRecords, Name: "SetAsideRecords", Listeners: brokers, Audit: AuditChange,
-		OnBroker: byDocument(16<<10, "DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")},
-	{Key: KeyReportFaults, Name: "ReportFaults", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
-	{Key: KeyDescribeRemoteStorage, Name: "DescribeRemoteStorage", Listeners: brokers, Audit: AuditDenials,
-		OnBroker: byDocument(256<<10, "DESCRIBE on each TOPIC")},
-	{Key: KeyDescribeBalancer, Name: "DescribeBalancer", Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: describe, OnController: describe, Forwardable: true},
-	{Key: KeyAlterBalancer, Name: "AlterBalancer", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyDescribeLoad, Name: "DescribeLoad", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
-	{Key: KeyDescribeGuardrails, Name: "DescribeGuardrails", Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: byDocument(256<<10, "DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true},
-	{Key: KeyAlterGuardrails, Name: "AlterGuardrails", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyDescribeClients, Name: "DescribeClients", Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)},
-	{Key: KeyDescribeMirrors, Name: "DescribeMirrors", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
-	{Key: KeyAlterMirror, Name: "AlterMirror", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeySyncMirror, Name: "SyncMirror", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
-	{Key: KeyReportMirror, Name: "ReportMirror", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
-	{Key: KeyDescribeRetentionHolds, Name: "DescribeRetentionHolds", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
-	{Key: KeyAlterRetentionHolds, Name: "AlterRetentionHolds", Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true},
-	{Key: KeyConfirmMetadata, Name: "ConfirmMetadata", Listeners: Controller, Audit: AuditDenials, OnController: clusterAction},
-	{Key: KeyDescribeScrub, Name: "DescribeScrub", Listeners: brokers, Audit: AuditDenials, OnBroker: describe},
-	{Key: KeyStartScrub, Name: "StartScrub", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
-	{Key: KeyCompareReplica, Name: "CompareReplica", Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction},
-	{Key: KeySkipCorruptRecords, Name: "SkipCorruptRecords", Listeners: brokers, Audit: AuditChange, OnBroker: alter},
-}
-
-// ownShapes holds the shapes of kvorum-specific requests, in the format of shapes.txt.
-const ownShapes = `20000 0-0 T
-20001 0-0 14T
-20002 0-0 <u<4>T>T
-20003 0-0 cdT
-20004 0-0 cdT
-20005 0-0 cdT
-20006 0-0 cdT
-20007 0-0 cdT
-20008 0-0 cdT
-20009 0-0 cdT
-20010 0-0 cdT
-20011 0-0 cdT
-20012 0-0 cdT
-20013 0-0 cdT
-20014 0-0 cdT
-20015 0-0 cdT
-20016 0-0 cdT
-20017 0-0 cdT
-20018 0-0 cdT
-20019 0-0 cdT
-20020 0-0 cdT
-20021 0-0 cdT
-20022 0-0 cdT
-20023 0-0 cdT
-20024 0-0 cdT
-20025 0-0 cdT
-20026 0-0 cdT
-20027 0-0 cdT
-20028 0-0 cdT
-`
-
-// NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.
-func NewRequest(k Key) kmsg.Request {
-	switch k {
-	case KeyDescribeMigration:
-		return new(DescribeMigrationRequest)
-	case KeyAlterMigration:
-		return new(AlterMigrationRequest)
-	case KeyGetReplicaLogInfo:
-		return new(GetReplicaLogInfoRequest)
-	case KeyRecoverQuorum, KeyDeletedTopics, KeyRestoreTopic, KeyRestoreUser, KeyDescribeProblems, KeyReadMetadataLog, KeySetAsideRecords, KeyReportFaults,
-		KeyDescribeRemoteStorage, KeyDescribeBalancer, KeyAlterBalancer, KeyDescribeLoad, KeyDescribeGuardrails, KeyAlterGuardrails, KeyDescribeClients,
-		KeyDescribeMirrors, KeyAlterMirror, KeySyncMirror, KeyReportMirror, KeyDescribeRetentionHolds, KeyAlterRetentionHolds, KeyConfirmMetadata,
-		KeyDescribeScrub, KeyStartScrub, KeyCompareReplica, KeySkipCorruptRecords:
-		return NewDocumentRequest(k, "", nil)
-	}
-	return kmsg.RequestForKey(int16(k))
 }
 
 // ownMessage is embedded in all kvorum-specific requests and responses. They have a single version, which is flexible.
@@ -179,136 +161,3 @@ func (m *ownMessage) GetVersion() int16 { return m.Version }
 
 // IsFlexible implements kmsg.Request and kmsg.Response.
 func (*ownMessage) IsFlexible() bool { return true }
-
-// DescribeMigrationRequest requests the progress of the ZooKeeper migration from a controller. Any controller responds, but only the active
-// controller runs the migration.
-type DescribeMigrationRequest struct{ ownMessage }
-
-// Key implements kmsg.Request.
-func (*DescribeMigrationRequest) Key() int16 { return int16(KeyDescribeMigration) }
-
-// ResponseKind implements kmsg.Request.
-func (r *DescribeMigrationRequest) ResponseKind() kmsg.Response {
-	return &DescribeMigrationResponse{ownMessage: r.ownMessage}
-}
-
-// AppendTo implements kmsg.Request.
-func (*DescribeMigrationRequest) AppendTo(dst []byte) []byte { return append(dst, 0) }
-
-// ReadFrom implements kmsg.Request.
-func (*DescribeMigrationRequest) ReadFrom(src []byte) error {
-	b := kbin.Reader{Src: src}
-	tagged.Skip(&b)
-	return b.Complete()
-}
-
-// DescribeMigrationResponse is the response to a DescribeMigrationRequest.
-type DescribeMigrationResponse struct {
-	ownMessage
-	ErrorCode    int16
-	ErrorMessage *string
-	// Progress is a JSON document (Progress in package migration). It is empty on error.
-	Progress []byte
-}
-
-// Key implements kmsg.Response.
-func (*DescribeMigrationResponse) Key() int16 { return int16(KeyDescribeMigration) }
-
-// RequestKind implements kmsg.Response.
-func (r *DescribeMigrationResponse) RequestKind() kmsg.Request {
-	return &DescribeMigrationRequest{ownMessage: r.ownMessage}
-}
-
-// AppendTo implements kmsg.Response.
-func (r *DescribeMigrationResponse) AppendTo(dst []byte) []byte {
-	dst = kbin.AppendCompactNullableString(kbin.AppendInt16(dst, r.ErrorCode), r.ErrorMessage)
-	return append(kbin.AppendCompactBytes(dst, r.Progress), 0)
-}
-
-// ReadFrom implements kmsg.Response. Progress shares memory with src.
-func (r *DescribeMigrationResponse) ReadFrom(src []byte) error {
-	b := kbin.Reader{Src: src}
-	r.ErrorCode, r.ErrorMessage, r.Progress = b.Int16(), b.CompactNullableString(), b.CompactBytes()
-	tagged.Skip(&b)
-	return b.Complete()
-}
-
-// MigrationAction is the operation of an AlterMigration request.
-type MigrationAction int8
-
-// The migration actions.
-const (
-	ResumeMigration   MigrationAction = iota // re-evaluate a stopped migration and continue it
-	FinalizeMigration                        // complete the migration; this is irreversible
-	RollBackMigration                        // return control of ZooKeeper to the ZooKeeper-mode brokers
-	StartMigration                           // start a migration that is waiting for the operator
-)
-
-// String returns the name of the action's subcommand.
-func (a MigrationAction) String() string {
-	names := [...]string{ResumeMigration: "resume", FinalizeMigration: "finalize", RollBackMigration: "rollback", StartMigration: "start"}
-	if a < 0 || int(a) >= len(names) {
-		return "action " + strconv.Itoa(int(a))
-	}
-	return names[a]
-}
-
-// AlterMigrationRequest requests that the active controller perform a MigrationAction.
-type AlterMigrationRequest struct {
-	ownMessage
-	Action MigrationAction
-	// TimeoutMillis limits the wait for the response. An action that has started continues after the timeout.
-	TimeoutMillis int32
-}
-
-// Key implements kmsg.Request.
-func (*AlterMigrationRequest) Key() int16 { return int16(KeyAlterMigration) }
-
-// Timeout implements kmsg.TimeoutRequest.
-func (r *AlterMigrationRequest) Timeout() int32 { return r.TimeoutMillis }
-
-// ResponseKind implements kmsg.Request.
-func (r *AlterMigrationRequest) ResponseKind() kmsg.Response {
-	return &AlterMigrationResponse{ownMessage: r.ownMessage}
-}
-
-// AppendTo implements kmsg.Request.
-func (r *AlterMigrationRequest) AppendTo(dst []byte) []byte {
-	return append(kbin.AppendInt32(kbin.AppendInt8(dst, int8(r.Action)), r.TimeoutMillis), 0)
-}
-
-// ReadFrom implements kmsg.Request.
-func (r *AlterMigrationRequest) ReadFrom(src []byte) error {
-	b := kbin.Reader{Src: src}
-	r.Action, r.TimeoutMillis = MigrationAction(b.Int8()), b.Int32()
-	tagged.Skip(&b)
-	return b.Complete()
-}
-
-// AlterMigrationResponse is the response to an AlterMigrationRequest. It is sent when the action has completed.
-type AlterMigrationResponse struct {
-	ownMessage
-	ErrorCode    int16
-	ErrorMessage *string
-}
-
-// Key implements kmsg.Response.
-func (*AlterMigrationResponse) Key() int16 { return int16(KeyAlterMigration) }
-
-// RequestKind implements kmsg.Response.
-func (r *AlterMigrationResponse) RequestKind() kmsg.Request {
-	return &AlterMigrationRequest{ownMessage: r.ownMessage}
-}
-
-// AppendTo implements kmsg.Response.
-func (r *AlterMigrationResponse) AppendTo(dst []byte) []byte {
-	return append(kbin.AppendCompactNullableString(kbin.AppendInt16(dst, r.ErrorCode), r.ErrorMessage), 0)
-}
-
-// ReadFrom implements kmsg.Response.
-func (r *AlterMigrationResponse) ReadFrom(src []byte) error {
-	b := kbin.Reader{Src: src}
-	r.ErrorCode, r.ErrorMessage = b.Int16(), b.CompactNullableString()
-	tagged.Skip(&b)
-	return b.Complete()
-}

@@ -54,13 +54,13 @@ func TestOwnRequests(t *testing.T) {
 		t.Fatalf("the test covers %d of %d requests", len(requests), len(own))
 	}
 	client := "c"
-	for i, req := range requests {
+	for _, req := range requests {
 		frame := AppendRequest(nil, 7, &client, req)[4:]
 		got, err := Decode(frame)
 		if err != nil {
 			t.Fatalf("%T: %v", req, err)
 		}
-		if got.API != &own[i] || got.CorrelationID != 7 || !reflect.DeepEqual(got.Body, req) {
+		if got.API != &own[Key(req.Key())].API || got.CorrelationID != 7 || !reflect.DeepEqual(got.Body, req) {
 			t.Errorf("%T decoded as %+v of API %s", req, got.Body, got.API.Name)
 		}
 		for n := range len(frame) - 1 {

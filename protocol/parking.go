@@ -5,11 +5,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
 
-// tagParking is a tagged field of the Fetch requests and responses between kvorum brokers. A follower sets it only after its leader has, so Apache Kafka
-// never receives it. See docs/internals/design/0016-idle-partitions.md.
-const tagParking = 20006
+	"kvorum/protocol/owntag"
+)
 
 // ParkingOffer is a follower's consent that its leader holds a Fetch beyond the request's maximum wait while every partition of the session is idle.
 type ParkingOffer struct {
@@ -21,12 +19,12 @@ type ParkingOffer struct {
 
 // AllowParking tells a follower that the leader can hold the next Fetch on this connection for up to maxWait.
 func AllowParking(resp *kmsg.FetchResponse, maxWait time.Duration) {
-	resp.UnknownTags.Set(tagParking, binary.BigEndian.AppendUint32(nil, uint32(maxWait.Milliseconds())))
+	resp.UnknownTags.Set(owntag.Parking, binary.BigEndian.AppendUint32(nil, uint32(maxWait.Milliseconds())))
 }
 
 // AllowedParking returns the duration that AllowParking has set, or 0.
 func AllowedParking(resp *kmsg.FetchResponse) time.Duration {
-	value, _ := Tagged(&resp.UnknownTags, tagParking)
+	value, _ := Tagged(&resp.UnknownTags, owntag.Parking)
 	if len(value) < 4 {
 		return 0
 	}
@@ -36,12 +34,12 @@ func AllowedParking(resp *kmsg.FetchResponse) time.Duration {
 // OfferParking adds an offer to a request.
 func OfferParking(req *kmsg.FetchRequest, o ParkingOffer) {
 	value := binary.BigEndian.AppendUint32(nil, uint32(o.MaxWait.Milliseconds()))
-	req.UnknownTags.Set(tagParking, binary.BigEndian.AppendUint16(value, uint16(o.Fetchers)))
+	req.UnknownTags.Set(owntag.Parking, binary.BigEndian.AppendUint16(value, uint16(o.Fetchers)))
 }
 
 // OfferedParking returns the offer of a request. It returns false if the request has none, or a truncated one.
 func OfferedParking(req *kmsg.FetchRequest) (ParkingOffer, bool) {
-	value, _ := Tagged(&req.UnknownTags, tagParking)
+	value, _ := Tagged(&req.UnknownTags, owntag.Parking)
 	if len(value) < 6 {
 		return ParkingOffer{}, false
 	}

@@ -7,21 +7,17 @@ import (
 
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/problem"
+	"kvorum/protocol/owntag"
 )
 
-const (
-	// tagProblems is a tagged field of a standby controller's Fetch request. It holds a JSON list of problem.Problem, which the active controller adds
-	// to its own report. On a secured cluster, an administrator cannot connect to a dedicated controller.
-	tagProblems = 20015
-	// maxRelayedBytes limits that field. It holds about 30 problems.
-	maxRelayedBytes = 16 << 10
-)
+// maxRelayedBytes limits the value of owntag.Problems. It holds about 30 problems.
+const maxRelayedBytes = 16 << 10
 
 // SetRelayedProblems adds as many problems as fit to a Fetch request for the metadata log. It omits warnings first.
 func SetRelayedProblems(req *kmsg.FetchRequest, problems []problem.Problem) {
 	for problems = problem.Report(problems); len(problems) > 0; problems = problems[:len(problems)-1] {
 		if document, err := json.Marshal(problems); err == nil && len(document) <= maxRelayedBytes {
-			req.UnknownTags.Set(tagProblems, document)
+			req.UnknownTags.Set(owntag.Problems, document)
 			return
 		}
 	}
@@ -29,7 +25,7 @@ func SetRelayedProblems(req *kmsg.FetchRequest, problems []problem.Problem) {
 
 // RelayedProblems returns the problems that SetRelayedProblems has added.
 func RelayedProblems(req *kmsg.FetchRequest) (problems []problem.Problem) {
-	document, _ := Tagged(&req.UnknownTags, tagProblems)
+	document, _ := Tagged(&req.UnknownTags, owntag.Problems)
 	if len(document) == 0 || jsondoc.Request(maxRelayedBytes).Decode(document, &problems) != nil {
 		return nil
 	}

@@ -10,10 +10,6 @@ import (
 // FaultReportIntervalMs is how often a broker repeats its FaultReport while it observes a fault.
 const FaultReportIntervalMs = 250
 
-// TagDiskStalled is a tagged field of a follower's Fetch request, without a value. It asks the leader not to add the follower to an ISR. Apache Kafka and
-// earlier releases ignore it.
-const TagDiskStalled = 20004
-
 // FaultReport is the document of a ReportFaults request. It lists all faults that a broker currently observes, and replaces the broker's previous report.
 type FaultReport struct {
 	Broker kafka.BrokerID    `json:"broker"`

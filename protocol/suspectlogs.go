@@ -7,15 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
-const (
-	// tagSuspectLogs is a tagged field of the BrokerHeartbeat request. It holds a topic ID and a 4-byte partition number for each suspect log. An empty value
-	// means all logs. Apache Kafka and earlier releases ignore it.
-	tagSuspectLogs = 20009
-	// maxSuspectLogs limits the size of a heartbeat. If a broker has more suspect logs, all of its logs count as suspect.
-	maxSuspectLogs = 1000
-)
+// maxSuspectLogs limits the size of a heartbeat. If a broker has more suspect logs, all of its logs count as suspect.
+const maxSuspectLogs = 1000
 
 type suspectLog [20]byte
 
@@ -58,14 +54,14 @@ func SetSuspectLogs(req *kmsg.BrokerHeartbeatRequest, s SuspectLogs) {
 		value = append(value, l[:]...)
 	}
 	if s.All || len(value) > 0 {
-		req.UnknownTags.Set(tagSuspectLogs, value)
+		req.UnknownTags.Set(owntag.SuspectLogs, value)
 	}
 }
 
 // SuspectLogsIn returns the set in a heartbeat. A malformed value means all logs.
 func SuspectLogsIn(req *kmsg.BrokerHeartbeatRequest) (s SuspectLogs) {
 	const size = len(suspectLog{})
-	value, tagged := Tagged(&req.UnknownTags, tagSuspectLogs)
+	value, tagged := Tagged(&req.UnknownTags, owntag.SuspectLogs)
 	if len(value) == 0 || len(value)%size != 0 || len(value) > maxSuspectLogs*size {
 		return SuspectLogs{All: tagged}
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
 func TestSuspectLogsInAHeartbeat(t *testing.T) {
@@ -30,7 +31,7 @@ func TestSuspectLogsInAHeartbeat(t *testing.T) {
 func TestMalformedSuspectLogsConfirmNothing(t *testing.T) {
 	for _, size := range []int{21, 20 * (maxSuspectLogs + 1)} {
 		var req kmsg.BrokerHeartbeatRequest
-		if req.UnknownTags.Set(tagSuspectLogs, make([]byte, size)); !SuspectLogsIn(&req).All {
+		if req.UnknownTags.Set(owntag.SuspectLogs, make([]byte, size)); !SuspectLogsIn(&req).All {
 			t.Errorf("a value of %d bytes was accepted", size)
 		}
 	}

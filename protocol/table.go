@@ -207,8 +207,8 @@ func init() {
 		}
 		table[i].bind(shapes[Key(i)])
 	}
-	shapes = parseShapes(ownShapes)
-	for i := range own {
-		own[i].bind(shapes[FirstOwnKey+Key(i)])
+	for _, a := range own {
+		s, _ := parseShape(a.body.shape)
+		a.bind(map[int16]shape{0: s})
 	}
 }

@@ -102,8 +102,7 @@ func TestEveryRowIsComplete(t *testing.T) {
 	if _, ok := Lookup(-1); ok {
 		t.Error("key -1 exists")
 	}
-	for i := range own {
-		a := &own[i]
+	for _, a := range own {
 		rule := a.Rule(a.Listeners)
 		authorized := rule.Operation != 0 && rule.Resource != 0 || rule.Reason != ""
 		if !slices.Contains([]ListenerSet{controllers, brokers, everywhere}, a.Listeners) || !authorized || a.Amplification() > 128 {

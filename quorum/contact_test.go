@@ -9,6 +9,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 	"kvorum/quorum/core"
 	"kvorum/quorum/raft"
 )
@@ -37,7 +38,7 @@ func TestLeaseRenewalIsWithheld(t *testing.T) {
 			c := &Controller{cfg: ControllerConfig{Quorum: quorum}}
 			c.state.Store(&core.State{Active: true, End: 10, DeposedEnd: map[kafka.BrokerID]kafka.Offset{tc.deposed: 11}})
 			req := &kmsg.FetchRequest{ReplicaState: kmsg.FetchRequestReplicaState{ID: 4}}
-			req.UnknownTags.Set(kafka.TagRegularFetch, nil)
+			req.UnknownTags.Set(owntag.RegularFetch, nil)
 			resp := &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{{Partitions: []kmsg.FetchResponseTopicPartition{kmsg.NewFetchResponseTopicPartition()}}}}
 			end, renews := protocol.CommittedMetadataEnd(c.guardLease(t.Context(), req, resp))
 			if renews != tc.renews || renews && (end != 10 || !quorum.HasMajority()) {

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 	"kvorum/quorum/core"
 )
 
@@ -73,8 +74,8 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 // has fetched.
 func isSteady(req *kmsg.FetchRequest) (steady, applied bool) {
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == kafka.TagRegularFetch {
-			steady, applied = true, len(value) == 1 && value[0] == kafka.TagApplied
+		if tag == owntag.RegularFetch {
+			steady, applied = true, len(value) == 1 && value[0] == kafka.FetchApplied
 		}
 	})
 	return steady, applied

@@ -12,6 +12,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/fetch"
+	"kvorum/protocol/owntag"
 	"kvorum/quorum/core"
 	"kvorum/security/link"
 )
@@ -207,7 +208,7 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req.ClusterID = &c.cfg.ClusterID
 	req.ReplicaState.ID, req.ReplicaState.Epoch = int32(c.cfg.Core.Self), -1
 	req.MaxBytes = 1
-	req.UnknownTags.Set(kafka.TagRegularFetch, nil) // a broker in this process does not fetch separately
+	req.UnknownTags.Set(owntag.RegularFetch, nil) // a broker in this process does not fetch separately
 	if c.relayed != nil {
 		protocol.SetRelayedProblems(req, c.relayed())
 	}

@@ -8,13 +8,11 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/owntag"
 )
 
 // ErrCorrupt is returned for a file that is not a complete, valid snapshot.
 var ErrCorrupt = errors.New("snapshot is corrupt")
-
-// tagEndOffset is the tagged field of a SnapshotHeader that holds Header.EndOffset. Apache Kafka and earlier releases ignore it.
-const tagEndOffset = 20020
 
 // Header is the contents of a snapshot's first batch.
 type Header struct {
@@ -35,7 +33,7 @@ func (h Header) controls() ([]batch.ControlRecord, error) {
 	}
 	header := &record.SnapshotHeader{LastContainedLogTimestamp: h.LastContainedLogTimestampMs}
 	if h.EndOffset > 0 {
-		header.UnknownTags = []record.TaggedField{{Tag: tagEndOffset, Data: binary.BigEndian.AppendUint64(nil, uint64(h.EndOffset))}}
+		header.UnknownTags = []record.TaggedField{{Tag: owntag.SnapshotEndOffset, Data: binary.BigEndian.AppendUint64(nil, uint64(h.EndOffset))}}
 	}
 	list := []record.Control{header}
 	if h.KRaftVersion != nil && h.KRaftVersion.KRaftVersion > 0 {
@@ -73,7 +71,7 @@ func parseHeader(v batch.View) (h Header, err error) {
 		case *record.SnapshotHeader:
 			h.LastContainedLogTimestampMs = c.LastContainedLogTimestamp
 			for _, field := range c.UnknownTags {
-				if field.Tag == tagEndOffset && len(field.Data) == 8 {
+				if field.Tag == owntag.SnapshotEndOffset && len(field.Data) == 8 {
 					h.EndOffset = kafka.Offset(binary.BigEndian.Uint64(field.Data))
 				}
 			}

@@ -16,8 +16,8 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/minisr"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
 
 // Direction is the kind of a feature level change.
@@ -111,7 +111,7 @@ func Apply(ctx context.Context, cl connection.Cluster, changes []Change, d Direc
 // send sends the changes in one UpdateFeatures request. keepsMinISR is true if the controller has accepted them and preserves min.insync.replicas itself.
 func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, dryRun bool) (keepsMinISR bool, err error) {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
-	req.UnknownTags.Set(minisr.Tag, nil)
+	req.UnknownTags.Set(owntag.MinISR, nil)
 	req.ValidateOnly, req.TimeoutMillis = dryRun, int32(min(c.Access.Timeout, time.Hour).Milliseconds())
 	for _, change := range changes {
 		u := kmsg.NewUpdateFeaturesRequestFeatureUpdate()
@@ -124,7 +124,7 @@ func send(ctx context.Context, c *conn.Cluster, changes []Change, d Direction, d
 	if err != nil {
 		return false, err
 	}
-	_, keepsMinISR = protocol.Tagged(&resp.UnknownTags, minisr.Tag)
+	_, keepsMinISR = protocol.Tagged(&resp.UnknownTags, owntag.MinISR)
 	return keepsMinISR, Rejected(resp)
 }
 

@@ -10,6 +10,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 	"kvorum/protocol/rebalancelog"
 )
 
@@ -47,7 +48,7 @@ func addRebalances(ctx context.Context, c *conn.Cluster, groups []Group) {
 		wg.Go(func() {
 			req := kmsg.NewPtrDescribeGroupsRequest()
 			req.Groups = names
-			req.UnknownTags.Set(protocol.TagRebalances, nil)
+			req.UnknownTags.Set(owntag.Rebalances, nil)
 			resp, err := c.Client.Broker(int(id)).Request(ctx, req)
 			if err != nil {
 				return
@@ -64,7 +65,7 @@ func addRebalances(ctx context.Context, c *conn.Cluster, groups []Group) {
 }
 
 func rebalancesOf(tags *kmsg.Tags) []Rebalance {
-	text, ok := protocol.Tagged(tags, protocol.TagRebalances)
+	text, ok := protocol.Tagged(tags, owntag.Rebalances)
 	var reported []rebalancelog.Rebalance
 	if !ok || jsondoc.Decode(text, &reported) != nil {
 		return nil

@@ -14,6 +14,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 	"kvorum/protocol/rebalancelog"
 )
 
@@ -27,14 +28,14 @@ func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerI
 		}
 		req := kmsg.NewPtrListGroupsRequest()
 		req.StatesFilter = []string{"none"} // only the tag is needed, not the groups
-		req.UnknownTags.Set(protocol.TagRebalances, nil)
+		req.UnknownTags.Set(owntag.Rebalances, nil)
 		start := time.Now()
 		resp, err := c.Client.Broker(int(b.ID)).Request(ctx, req)
 		if err != nil {
 			late[i] = time.Since(start) >= conn.ResponseTimeout // franz-go can report its own timeout as a dead connection.
 			return
 		}
-		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, protocol.TagRebalances); ok {
+		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, owntag.Rebalances); ok {
 			_ = jsondoc.Decode(text, &reported[i]) // an unreadable report is from a newer broker
 		}
 	})

@@ -15,7 +15,7 @@ import (
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
-	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
 
 // Status is the state of the metadata quorum, as reported by the active controller.
@@ -129,10 +129,10 @@ func Describe(ctx context.Context, access connection.Access) (*Status, error) {
 	status := &Status{ClusterID: found.ClusterID}
 	resp.UnknownTags.Each(func(tag uint32, value []byte) {
 		switch {
-		case tag == protocol.TagQuorumChanges && len(value) == 1:
+		case tag == owntag.QuorumChanges && len(value) == 1:
 			changed := value[0] == 1
 			status.Changed = &changed
-		case tag == protocol.TagRegisteredControllers:
+		case tag == owntag.RegisteredControllers:
 			for ; len(value) >= 4; value = value[4:] {
 				status.Registered = append(status.Registered, kafka.NodeID(binary.BigEndian.Uint32(value)))
 			}
@@ -146,7 +146,7 @@ func Describe(ctx context.Context, access connection.Access) (*Status, error) {
 func (s *Status) setRaftAddresses(nodes []kmsg.DescribeQuorumResponseNode) {
 	for _, n := range nodes {
 		n.UnknownTags.Each(func(tag uint32, value []byte) {
-			if i := s.voter(kafka.NodeID(n.NodeID)); i >= 0 && tag == protocol.TagRaftAddress {
+			if i := s.voter(kafka.NodeID(n.NodeID)); i >= 0 && tag == owntag.RaftAddress {
 				s.Voters[i].RaftAddress = string(value)
 			}
 		})

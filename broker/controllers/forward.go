@@ -12,6 +12,7 @@ import (
 
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 	"kvorum/security/link"
 )
 
@@ -61,7 +62,7 @@ func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from
 	env.RequestData = protocol.AppendRequest(nil, r.CorrelationID, r.ClientID, r.Body)[4:]
 	env.RequestPrincipal = protocol.AppendPrincipal(nil, principal)
 	env.ClientHostAddress = from.AsSlice()
-	env.UnknownTags.Set(protocol.TagForwardID, r.ForwardID[:])
+	env.UnknownTags.Set(owntag.ForwardID, r.ForwardID[:])
 	body, err := c.do(ctx, env, r.Body, nil)
 	var none *noController
 	if errors.As(err, &none) {

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // setRebalancesTag adds list to a response as a JSON tagged field for kvorum's own commands. It does nothing if list is empty.
@@ -19,7 +20,7 @@ func setRebalancesTag[T any](tags *kmsg.Tags, list []T) {
 	if err != nil {
 		panic("handler: cannot encode the rebalances tag as JSON: " + err.Error())
 	}
-	tags.Set(protocol.TagRebalances, text)
+	tags.Set(owntag.Rebalances, text)
 }
 
 // describeGroups handles DescribeGroups (key 15, versions 0 to 6; KafkaApis.handleDescribeGroupsRequest). v3 adds authorized operations and v4 adds
@@ -37,7 +38,7 @@ func (h *Handlers) describeGroups(ctx context.Context, c *call, req *kmsg.Descri
 		g.Group, g.ErrorCode = id, int16(errcode.GroupAuthorizationFailed)
 		res.Groups = append(res.Groups, g)
 	}
-	_, wantsRebalances := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances)
+	_, wantsRebalances := protocol.Tagged(&req.UnknownTags, owntag.Rebalances)
 	for _, g := range h.cfg.Groups.DescribeGroups(ctx, &allowed).Groups {
 		if wantsRebalances {
 			setRebalancesTag(&g.UnknownTags, h.cfg.Groups.Rebalances(ctx, g.Group))

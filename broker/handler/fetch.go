@@ -16,6 +16,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // fetch handles Fetch (key 1, versions 4 to 18; KafkaApis.handleFetchRequest).
@@ -117,7 +118,7 @@ func (f *fetchOp) options() replica.FetchOptions {
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)
-		_, o.Faulty = protocol.Tagged(&f.req.UnknownTags, protocol.TagDiskStalled)
+		_, o.Faulty = protocol.Tagged(&f.req.UnknownTags, owntag.DiskStalled)
 		o.FlushTime = f.flushTime
 	}
 	if o.Replica == replica.Consumer {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 	"kvorum/protocol/rebalancelog"
 )
 
@@ -19,7 +20,7 @@ func (h *Handlers) listGroups(ctx context.Context, c *call, req *kmsg.ListGroups
 		res.Groups[i].GroupType = strings.ToLower(res.Groups[i].GroupType) // Apache Kafka uses lower case
 	}
 	var loops []rebalancelog.RebalanceLoop
-	if _, requested := protocol.Tagged(&req.UnknownTags, protocol.TagRebalances); requested {
+	if _, requested := protocol.Tagged(&req.UnknownTags, owntag.Rebalances); requested {
 		loops = h.cfg.Groups.RebalanceLoops(ctx)
 	}
 	if !c.mayCluster(kmsg.ACLOperationDescribe) {

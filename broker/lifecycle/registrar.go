@@ -14,6 +14,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // Controllers sends requests to the active controller.
@@ -212,7 +213,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
 		}
 	}
-	_, decommissioned := protocol.Tagged(&resp.UnknownTags, protocol.TagDecommissioned)
+	_, decommissioned := protocol.Tagged(&resp.UnknownTags, owntag.Decommissioned)
 	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errcode.Code(resp.ErrorCode), Decommissioned: decommissioned})
 }
 

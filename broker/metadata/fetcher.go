@@ -20,6 +20,7 @@ import (
 	"kvorum/metadatalog"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 	"kvorum/security/link"
 	"kvorum/snapshot"
 	"kvorum/snapshot/loader"
@@ -198,7 +199,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 
 func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bool, req *kmsg.FetchRequest) core.Fetched {
 	if f.loader.Image().At().Offset >= 0 && f.applied.isApplied(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
-		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
+		req.UnknownTags.Set(owntag.RegularFetch, []byte{kafka.FetchApplied})
 	}
 	sent := time.Now()
 	protocol.SetWallClock(req, sent.UnixMilli())

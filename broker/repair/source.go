@@ -14,6 +14,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/fetch"
+	"kvorum/protocol/owntag"
 )
 
 // Source is another replica of a partition, or the bucket.
@@ -39,18 +40,13 @@ type Reply struct {
 	AbortsUnknown bool
 }
 
-// tagRangeRead is a tagged field of a partition in a Fetch request or response. In a request, it is empty and asks for a range read. In the response, it
-// holds AbortsUnknown and then varints: the Answer, Next, Cleaned, Purged, Basis, and the producer and the first and last offset of each aborted transaction.
-// Apache Kafka and earlier releases ignore it, and respond as they do to a consumer.
-const tagRangeRead = 20018
-
 // NewRangeRead returns the request for a range read. The receiver first verifies the range, even if it is not committed.
 func NewRangeRead(topic kafka.TopicID, tp kafka.TopicPartition, from kafka.Offset, maxBytes int) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.ReplicaID, req.MaxBytes = -1, int32(maxBytes)
 	p := fetch.Add(req, fetch.Key{TopicPartition: tp, TopicID: topic})
 	p.FetchOffset, p.PartitionMaxBytes = int64(from), int32(maxBytes)
-	p.UnknownTags.Set(tagRangeRead, nil)
+	p.UnknownTags.Set(owntag.RangeRead, nil)
 	return req
 }
 
@@ -59,7 +55,7 @@ func IsRangeRead(req *kmsg.FetchRequest) bool {
 	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 || req.Topics[0].Partitions[0].UnknownTags.Len() == 0 {
 		return false
 	}
-	_, tagged := protocol.Tagged(&req.Topics[0].Partitions[0].UnknownTags, tagRangeRead)
+	_, tagged := protocol.Tagged(&req.Topics[0].Partitions[0].UnknownTags, owntag.RangeRead)
 	return tagged
 }
 
@@ -76,12 +72,12 @@ func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
 		value = kbin.AppendVarlong(value, field)
 	}
 	p.RecordBatches = r.Records
-	p.UnknownTags.Set(tagRangeRead, value)
+	p.UnknownTags.Set(owntag.RangeRead, value)
 }
 
 // ReplyIn returns the reply in the response to a range read from an offset.
 func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, error) {
-	value, tagged := protocol.Tagged(&p.UnknownTags, tagRangeRead)
+	value, tagged := protocol.Tagged(&p.UnknownTags, owntag.RangeRead)
 	switch code := errcode.Code(p.ErrorCode); {
 	case code == errcode.CorruptMessage:
 		return Reply{Answer: core.Lacks, Next: from + 1}, nil

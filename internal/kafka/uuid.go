@@ -24,13 +24,8 @@ const reservedBelow = 100
 // partition is 0 (Topic.CLUSTER_METADATA_TOPIC_NAME).
 const MetadataTopic = "__cluster_metadata"
 
-// TagRegularFetch is a kvorum-specific tagged field in Fetch requests for the metadata log. By sending it, a node commits to fetching again within half a
-// second of each response, so the controller can treat silence as a sign of failure. Its value is TagApplied if the broker has applied everything
-// before the fetch offset, and is empty otherwise. Apache Kafka controllers ignore the field.
-const (
-	TagRegularFetch = 20000
-	TagApplied      = 1
-)
+// FetchApplied is the value of the tagged field owntag.RegularFetch if the broker has applied everything before the fetch offset.
+const FetchApplied = 1
 
 var (
 	// ZeroUUID means no ID. As a directory ID it means MIGRATING (DirectoryId.MIGRATING): the replica's directory is not yet known.

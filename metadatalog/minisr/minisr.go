@@ -17,10 +17,6 @@ import (
 // Key is the name of the config.
 const Key = "min.insync.replicas"
 
-// Tag is an empty tagged field of UpdateFeatures. A controller that applies this package's rule repeats the field in a successful response, so that the
-// client does not need the permissions to apply the rule itself.
-const Tag = 20030
-
 const advice = "choose the value with `kvorum cluster config set " + Key + "=N`"
 
 // Report is the effective default of one broker. Value is 0 if the default is unknown, and Problem is then the reason.

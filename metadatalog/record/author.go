@@ -3,6 +3,8 @@ package record
 import (
 	"strings"
 	"unicode/utf8"
+
+	"kvorum/protocol/owntag"
 )
 
 // Author identifies the request that caused the records that follow it.
@@ -20,13 +22,9 @@ type Author struct {
 	Records int
 }
 
-const (
-	// authorTag ("kv" in ASCII) is far above Kafka's own tags, which are numbered from 0.
-	authorTag = 0x6b76
-	// maxAuthorText limits the length of each string. Certificate distinguished names fit, and a client that sends long strings has little effect on the
-	// log's size.
-	maxAuthorText = 512
-)
+// maxAuthorText limits the length of each string. Certificate distinguished names fit, and a client that sends long strings has little effect on the
+// log's size.
+const maxAuthorText = 512
 
 // NoOp returns the record that carries the author.
 func (a *Author) NoOp() *NoOpRecord {
@@ -36,13 +34,13 @@ func (a *Author) NoOp() *NoOpRecord {
 	b = appendString(b, shortened(a.ClientID))
 	b = appendInt16(b, a.Request)
 	b = appendUvarint(b, uint32(a.Records))
-	return &NoOpRecord{UnknownTags: []TaggedField{{Tag: authorTag, Data: b}}}
+	return &NoOpRecord{UnknownTags: []TaggedField{{Tag: owntag.Author, Data: b}}}
 }
 
 // Author returns the author of the records that follow, or nil if this record does not carry one.
 func (r *NoOpRecord) Author() *Author {
 	for _, f := range r.UnknownTags {
-		if f.Tag != authorTag {
+		if f.Tag != owntag.Author {
 			continue
 		}
 		d := &reader{b: f.Data}

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"kvorum/protocol/owntag"
 )
 
 // TestAuthor checks that an author survives encoding, and that a NoOpRecord without a valid author field has no author.
@@ -22,12 +24,12 @@ func TestAuthor(t *testing.T) {
 	if got := m.Record.(*NoOpRecord).Author(); !reflect.DeepEqual(got, &want) {
 		t.Errorf("got author %+v, want %+v", got, want)
 	}
-	newer := &NoOpRecord{UnknownTags: []TaggedField{{1, []byte{9}}, {authorTag, append(a.NoOp().UnknownTags[0].Data, 1, 2, 3)}}}
+	newer := &NoOpRecord{UnknownTags: []TaggedField{{1, []byte{9}}, {owntag.Author, append(a.NoOp().UnknownTags[0].Data, 1, 2, 3)}}}
 	if got := newer.Author(); got == nil || got.Records != a.Records {
 		t.Errorf("with trailing bytes: got author %+v", got)
 	}
 	for name, none := range map[string]*NoOpRecord{
-		"none": {}, "another field": {UnknownTags: []TaggedField{{1, []byte{9}}}}, "corrupt field": {UnknownTags: []TaggedField{{authorTag, []byte{200}}}},
+		"none": {}, "another field": {UnknownTags: []TaggedField{{1, []byte{9}}}}, "corrupt field": {UnknownTags: []TaggedField{{owntag.Author, []byte{200}}}},
 	} {
 		if got := none.Author(); got != nil {
 			t.Errorf("%s: %+v", name, got)

@@ -12,18 +12,18 @@ import (
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/statetable"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
-
-// tagDefaultFactor is an empty tagged field of a topic in a CreateTopics request. It states that no config chose the topic's replication factor.
-const tagDefaultFactor = 20040
 
 // RequestDefaultFactor makes a broker's request for an internal topic use the default replication factor. Controllers that run Apache Kafka or kvorum
 // 0.10.0 ignore this, and use the replication factor in the request. A factor of -1 would make them create the topic with one replica.
-func RequestDefaultFactor(t *kmsg.CreateTopicsRequestTopic) { t.UnknownTags.Set(tagDefaultFactor, nil) }
+func RequestDefaultFactor(t *kmsg.CreateTopicsRequestTopic) {
+	t.UnknownTags.Set(owntag.DefaultFactor, nil)
+}
 
 // RequestsDefaultFactor reports whether RequestDefaultFactor was applied to a request.
 func RequestsDefaultFactor(t *kmsg.CreateTopicsRequestTopic) bool {
-	_, found := protocol.Tagged(&t.UnknownTags, tagDefaultFactor)
+	_, found := protocol.Tagged(&t.UnknownTags, owntag.DefaultFactor)
 	return found
 }
 

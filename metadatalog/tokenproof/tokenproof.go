@@ -13,10 +13,8 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
-
-// tag is a tagged field of DescribeConfigs. It holds a Proof in the request, and one byte in the response, which is 1 for a match.
-const tag = 20031
 
 // Proof is a 64-byte digest of a token's HMAC, followed by the token ID. Unlike the HMAC, it cannot be used to authenticate.
 type Proof []byte
@@ -29,13 +27,13 @@ func New(tokenID string, tokenHMAC []byte) Proof {
 // AddTo adds the proof to a request, unless the proof is nil.
 func (p Proof) AddTo(req *kmsg.DescribeConfigsRequest) {
 	if p != nil {
-		req.UnknownTags.Set(tag, p)
+		req.UnknownTags.Set(owntag.TokenProof, p)
 	}
 }
 
 // Requested returns the proof in a request, or nil if the request has no well-formed proof.
 func Requested(req *kmsg.DescribeConfigsRequest) Proof {
-	if p, _ := protocol.Tagged(&req.UnknownTags, tag); len(p) > sha512.Size {
+	if p, _ := protocol.Tagged(&req.UnknownTags, owntag.TokenProof); len(p) > sha512.Size {
 		return p
 	}
 	return nil
@@ -47,7 +45,7 @@ func (p Proof) Respond(resp *kmsg.DescribeConfigsResponse, secret []byte) {
 	if hmac.Equal(p, New(id, image.TokenHMAC(secret, id))) {
 		result = 1
 	}
-	resp.UnknownTags.Set(tag, []byte{result})
+	resp.UnknownTags.Set(owntag.TokenProof, []byte{result})
 }
 
 // Result is the outcome of the check on one node.
@@ -62,7 +60,7 @@ const (
 
 // ResultOf returns the result in a response.
 func ResultOf(resp *kmsg.DescribeConfigsResponse) Result {
-	switch value, _ := protocol.Tagged(&resp.UnknownTags, tag); {
+	switch value, _ := protocol.Tagged(&resp.UnknownTags, owntag.TokenProof); {
 	case len(value) != 1:
 		return NotCompared
 	case value[0] == 1:

@@ -17,6 +17,7 @@ import (
 	"kvorum/metadatalog/replication"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // upgradeType specifies how a feature level may change (FeatureUpdate.UpgradeType).
@@ -50,8 +51,8 @@ func UpdateFeatures(in Input, req *kmsg.UpdateFeaturesRequest) (Decision, *kmsg.
 			res.Results = append(res.Results, r)
 		}
 	}
-	if _, queried := protocol.Tagged(&req.UnknownTags, minisr.Tag); queried {
-		res.UnknownTags.Set(minisr.Tag, nil)
+	if _, queried := protocol.Tagged(&req.UnknownTags, owntag.MinISR); queried {
+		res.UnknownTags.Set(owntag.MinISR, nil)
 	}
 	if req.ValidateOnly {
 		return Decision{}, res

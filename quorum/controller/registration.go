@@ -9,8 +9,8 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // maxRegistrationItems limits the listeners, features and directories in one registration, because they are stored in every image and snapshot.
@@ -26,7 +26,7 @@ func RegisterBroker(in Input, req *kmsg.BrokerRegistrationRequest) (Decision, *k
 	records, epoch, err := registerBroker(in, req)
 	if err != nil {
 		if resp.ErrorCode = int16(err.Code); err == errDecommissioned {
-			resp.UnknownTags.Set(protocol.TagDecommissioned, nil)
+			resp.UnknownTags.Set(owntag.Decommissioned, nil)
 		}
 		return Decision{}, resp
 	}

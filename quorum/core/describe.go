@@ -7,8 +7,8 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 	"kvorum/quorum/voters"
 )
 
@@ -34,13 +34,13 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 	if c.reconfig.enabled {
 		changes[0] = 1
 	}
-	resp.UnknownTags.Set(protocol.TagQuorumChanges, changes)
+	resp.UnknownTags.Set(owntag.QuorumChanges, changes)
 	if im := c.committed(); !im.MetadataVersion().Before(image.MV44IV2) {
 		var registered []byte
 		for r := range im.Controllers() {
 			registered = binary.BigEndian.AppendUint32(registered, uint32(r.ID))
 		}
-		resp.UnknownTags.Set(protocol.TagRegisteredControllers, registered)
+		resp.UnknownTags.Set(owntag.RegisteredControllers, registered)
 	}
 	if c.voters == nil {
 		return resp
@@ -51,7 +51,7 @@ func (c *Core) describeQuorum(req *kmsg.DescribeQuorumRequest) *kmsg.DescribeQuo
 		for _, e := range v.Endpoints {
 			if e.Name == voters.RaftListener {
 				// Only controllers can use the Raft endpoint, so it is not among the listeners.
-				node.UnknownTags.Set(protocol.TagRaftAddress, []byte(kafka.HostPort(e.Host, e.Port)))
+				node.UnknownTags.Set(owntag.RaftAddress, []byte(kafka.HostPort(e.Host, e.Port)))
 				continue
 			}
 			l := kmsg.NewDescribeQuorumResponseNodeListener()

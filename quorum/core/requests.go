@@ -12,6 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 	"kvorum/quorum/controller"
 )
 
@@ -239,7 +240,7 @@ func (c *Core) applyFailure(ev Request, err error) *errcode.Error {
 // afterRegistration starts the broker's session, or logs the reason for a rejection that the response cannot explain.
 func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 	req, resp := ev.Body.(*kmsg.BrokerRegistrationRequest), r.(*kmsg.BrokerRegistrationResponse)
-	if _, decommissioned := protocol.Tagged(&resp.UnknownTags, protocol.TagDecommissioned); decommissioned {
+	if _, decommissioned := protocol.Tagged(&resp.UnknownTags, owntag.Decommissioned); decommissioned {
 		c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller,
 			"rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission")
 	}

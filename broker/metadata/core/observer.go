@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
 // Config configures an Observer.
@@ -158,7 +159,7 @@ func (c *Observer) fetchRequest() *kmsg.FetchRequest {
 	req := NewFetch(c.cfg.ClusterID)
 	req.ReplicaID, req.ReplicaState.ID = int32(c.cfg.Self), int32(c.cfg.Self)
 	req.MaxWaitMillis, req.MaxBytes = MaxWaitMs, c.cfg.MaxBytes
-	req.UnknownTags.Set(kafka.TagRegularFetch, nil)
+	req.UnknownTags.Set(owntag.RegularFetch, nil)
 	part := &req.Topics[0].Partitions[0]
 	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = int32(c.epoch), int64(c.tailEnd), int32(c.tailEpoch)
 	part.ReplicaDirectoryID, part.HighWatermark = c.cfg.Directory, int64(min(c.high, c.tailEnd))

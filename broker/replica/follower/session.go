@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
 
 // Request is what a fetcher requests for one partition.
@@ -65,7 +66,7 @@ func (f *fetcher) request(epoch kafka.BrokerEpoch) (req *kmsg.FetchRequest, wait
 	req.MinBytes, req.MaxBytes = c.Fetch.MinBytes, c.Fetch.ResponseBytes
 	req.MaxWaitMillis = int32((wait + time.Millisecond - 1).Milliseconds()) // Rounding down would poll until a delay expires.
 	if c.Faults != nil && c.Faults.DiskStalled() {
-		req.UnknownTags.Set(protocol.TagDiskStalled, nil)
+		req.UnknownTags.Set(owntag.DiskStalled, nil)
 	}
 	protocol.SetFlushTime(req, max(f.flushTimes[0], f.flushTimes[1]))
 	return req, wait

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/owntag"
 )
 
 // fetchVersion is the Fetch version that a 4.x broker uses for the metadata log.
@@ -95,7 +96,7 @@ func (b *Broker) fetch(leaderEpoch, epoch int32) *kmsg.FetchRequest {
 	req.ReplicaState.ID, req.ReplicaState.Epoch = b.cfg.ID, -1
 	req.MaxWaitMillis, req.MaxBytes, req.SessionEpoch = int32(fetchWait.Milliseconds()), maxBytes, -1
 	if b.cfg.Kvorum {
-		req.UnknownTags.Set(kafka.TagRegularFetch, []byte{kafka.TagApplied})
+		req.UnknownTags.Set(owntag.RegularFetch, []byte{kafka.FetchApplied})
 	}
 	part := kmsg.NewFetchRequestTopicPartition()
 	part.CurrentLeaderEpoch, part.FetchOffset, part.LastFetchedEpoch = leaderEpoch, b.offset.Load(), epoch

@@ -9,6 +9,7 @@ import (
 
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
 // A committed offset can outlive the records before it, and new records then reuse their offsets. This file has the rules that lower such an offset
@@ -23,11 +24,7 @@ type Evidence struct {
 	Member uint32
 }
 
-const (
-	// tagEvidence is the tagged field of OffsetCommitValue that holds the Evidence ("kv"). Apache Kafka and earlier releases skip it.
-	tagEvidence  = 0x6b76
-	evidenceSize = 16
-)
+const evidenceSize = 16
 
 func (e Evidence) exists() bool { return e.Offset > 0 }
 
@@ -40,7 +37,7 @@ func (e Evidence) encode() []byte {
 // parseEvidence ignores trailing bytes, so that a later release can add fields.
 func parseEvidence(b []byte) (Evidence, error) {
 	if len(b) < evidenceSize {
-		return Evidence{}, fmt.Errorf("tagged field %d of the committed offset has %d bytes, expected at least %d", tagEvidence, len(b), evidenceSize)
+		return Evidence{}, fmt.Errorf("tagged field %d of the committed offset has %d bytes, expected at least %d", owntag.CommitEvidence, len(b), evidenceSize)
 	}
 	return Evidence{
 		Offset: kafka.Offset(binary.BigEndian.Uint64(b)), Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(b[8:])), Member: binary.BigEndian.Uint32(b[12:]),

@@ -10,6 +10,7 @@ import (
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
 	wire "kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
 
 // The record types that classic groups use in __consumer_offsets. The type is the first two bytes of the key (CoordinatorRecordType). This file does
@@ -82,7 +83,7 @@ func (c *Committed) value() []byte {
 		v.Version = offsetExpiringVersion
 	}
 	if c.Evidence.exists() {
-		v.UnknownTags.Set(tagEvidence, c.Evidence.encode())
+		v.UnknownTags.Set(owntag.CommitEvidence, c.Evidence.encode())
 	}
 	return v.AppendTo(make([]byte, 0, 48+len(c.Metadata)))
 }
@@ -103,7 +104,7 @@ func parseCommitted(value []byte, at kafka.Offset) (*Committed, error) {
 	if v.Version == 1 {
 		c.ExpireMs = v.ExpireTimestamp
 	}
-	if field, ok := wire.Tagged(&v.UnknownTags, tagEvidence); ok {
+	if field, ok := wire.Tagged(&v.UnknownTags, owntag.CommitEvidence); ok {
 		var err error
 		if c.Evidence, err = parseEvidence(field); err != nil {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/coordinator/group/core/kind"
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 	"kvorum/protocol/tagged"
 )
 
@@ -102,7 +103,7 @@ func appendBatches(b []byte, list []Batch, complete int32, writer Writer) []byte
 	}
 	if writer.Known {
 		b[count]++
-		b = tagged.Append(b, tagWriter, writer.encode())
+		b = tagged.Append(b, owntag.ShareWriter, writer.encode())
 	}
 	return b
 }
@@ -139,7 +140,7 @@ func readBatches(r *kbin.Reader) (list []Batch, complete int32, writer Writer) {
 		switch tag {
 		case 0:
 			complete = v.Int32()
-		case tagWriter:
+		case owntag.ShareWriter:
 			writer = readWriter(v)
 		}
 	})

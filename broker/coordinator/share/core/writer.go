@@ -6,6 +6,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/owntag"
 )
 
 // Writer identifies the leader that last wrote a share-partition's state, if that leader stated that the progress was within its log. A later leader
@@ -15,10 +16,6 @@ type Writer struct {
 	Epoch kafka.LeaderEpoch
 	Known bool
 }
-
-// tagWriter is the tagged field that holds the epoch of a known Writer ("kv"). It appears in both record types, and in the partitions of
-// WriteShareGroupState requests and ReadShareGroupState responses. Apache Kafka and earlier releases skip it.
-const tagWriter = 0x6b76
 
 func (w Writer) encode() []byte { return kbin.AppendInt32(nil, int32(w.Epoch)) }
 
@@ -32,12 +29,12 @@ func readWriter(r *kbin.Reader) Writer {
 
 func (w Writer) tags() (tags kmsg.Tags) {
 	if w.Known {
-		tags.Set(tagWriter, w.encode())
+		tags.Set(owntag.ShareWriter, w.encode())
 	}
 	return tags
 }
 
 func writerIn(tags *kmsg.Tags) Writer {
-	value, _ := protocol.Tagged(tags, tagWriter)
+	value, _ := protocol.Tagged(tags, owntag.ShareWriter)
 	return readWriter(&kbin.Reader{Src: value})
 }

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 )
 
 // openAt returns the report of a transaction that starts at the given offset of a partition of topic a.
@@ -98,8 +99,8 @@ func FuzzTaggedFields(f *testing.F) {
 	})
 	f.Fuzz(func(t *testing.T, value []byte) {
 		var in, out kmsg.Tags
-		in.Set(tagReports, value)
-		in.Set(tagHistory, value)
+		in.Set(owntag.TxnReports, value)
+		in.Set(owntag.TxnHistory, value)
 		if h, err := loadHistory(&in); err == nil && !reflect.DeepEqual(h, reloaded(t, h)) {
 			t.Errorf("history %+v changes when it is stored", h)
 		}

@@ -8,25 +8,18 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-)
-
-// Apache Kafka and release 0.10.0 ignore these tagged fields. docs/internals/design/0032-transaction-markers.md has their layouts.
-const (
-	// tagReports is a field of a marker in WriteTxnMarkers and of a transaction in AddPartitionsToTxn, in requests and responses.
-	tagReports = 20030
-	// tagHistory is a field of a value in __transaction_state.
-	tagHistory = 20031
-	// tagStarts is a field of the requests that have tagReports, and of a value in __transaction_state.
-	tagStarts = 20032
+	"kvorum/protocol/owntag"
 )
 
 // SetReports adds reports to the tagged fields of a request or response. An empty list also sets the field.
-func SetReports(tags *kmsg.Tags, reports []Report) { tags.Set(tagReports, encodeReports(reports)) }
+func SetReports(tags *kmsg.Tags, reports []Report) {
+	tags.Set(owntag.TxnReports, encodeReports(reports))
+}
 
 // SetStarts adds starts to the tagged fields of a request or record value, unless there are none.
 func SetStarts(tags *kmsg.Tags, starts Starts) {
 	if len(starts) > 0 {
-		tags.Set(tagStarts, encodeReports(starts.sorted()))
+		tags.Set(owntag.TxnStarts, encodeReports(starts.sorted()))
 	}
 }
 
@@ -46,11 +39,11 @@ func encodeReports(reports []Report) (b []byte) {
 
 // ReadReports returns the reports in the tagged fields of a request or response. The map is nil if the sender has not set the field.
 func ReadReports(tags *kmsg.Tags) (map[kafka.TopicPartition]Report, error) {
-	return readReports(tags, tagReports)
+	return readReports(tags, owntag.TxnReports)
 }
 
 // ReadStarts returns the starts in the tagged fields of a request or record value.
-func ReadStarts(tags *kmsg.Tags) (Starts, error) { return readReports(tags, tagStarts) }
+func ReadStarts(tags *kmsg.Tags) (Starts, error) { return readReports(tags, owntag.TxnStarts) }
 
 func readReports(tags *kmsg.Tags, tag uint32) (map[kafka.TopicPartition]Report, error) {
 	value, found := protocol.Tagged(tags, tag)
@@ -95,12 +88,12 @@ func (h history) store(tags *kmsg.Tags) {
 		b = kbin.AppendVarlong(b, int64(s.last-s.first))
 		b = kbin.AppendInt8(b, int8(s.outcome))
 	}
-	tags.Set(tagHistory, b)
+	tags.Set(owntag.TxnHistory, b)
 }
 
 // loadHistory reads the history from the tagged fields of a record value.
 func loadHistory(tags *kmsg.Tags) (history, error) {
-	value, _ := protocol.Tagged(tags, tagHistory)
+	value, _ := protocol.Tagged(tags, owntag.TxnHistory)
 	var h history
 	var topic kafka.TopicID
 	for b := (kbin.Reader{Src: value}); len(b.Src) > 0; {
