@@ -79,14 +79,15 @@ func TestProducePreservesBinaryValues(t *testing.T) {
 	broker, topic := sharedBroker(t), uniqueName("bytes")
 	mustRun(t, broker, "topic create "+topic)
 	for _, c := range []struct{ format, input string }{
-		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\r\x00\n\x00"},
+		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\n\x00"},
 	} {
-		if r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker); r.code != exit.OK {
+		r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker)
+		if r.code != exit.OK || strings.Contains(r.stderr, "starts like UTF-16") != strings.HasPrefix(c.input, "\xff\xfe") {
 			t.Errorf("%s: %+v", c.format, r)
 		}
 	}
 	r := kvorum(t, "topic", "consume", topic, "-o", ":end", "-f", "%v{hex} ", "-b", broker)
-	if want := "fffeffff 610d0a62 fffe0a 61 "; r.stdout != want {
+	if want := "fffeffff 610d0a62 fffe0a fffe6100 00 "; r.stdout != want {
 		t.Errorf("got %+v, want %q", r, want)
 	}
 }

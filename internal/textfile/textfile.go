@@ -5,15 +5,13 @@ package textfile
 import (
 	"bufio"
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
-	encoding "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
 	"kvorum/internal/bounded/readall"
@@ -22,7 +20,16 @@ import (
 // Read returns the contents of a file as UTF-8, without a byte order mark and with \n line endings. A file without a byte order mark must already be
 // UTF-8; Read does not guess other encodings.
 func Read(path string) (string, error) {
-	text, err := ReadProperties(path)
+	content, err := readall.File(path)
+	if err != nil {
+		return "", err
+	}
+	return Decode(path, content)
+}
+
+// Decode is like Read for content that the caller has read from path.
+func Decode(path string, content []byte) (string, error) {
+	text, err := DecodeProperties(path, content)
 	if err != nil {
 		return "", err
 	}
@@ -44,12 +51,15 @@ func ReadProperties(path string) (string, error) {
 
 // DecodeProperties is like ReadProperties for content that the caller has read from path.
 func DecodeProperties(path string, content []byte) (string, error) {
-	text, _, err := transform.Bytes(encoding.BOMOverride(transform.Nop), content)
+	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
 	if err != nil {
 		return "", fmt.Errorf("%s: decode text: %w", path, err)
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
 		return "", fmt.Errorf("%s is a binary file, or UTF-16 without a byte order mark; save it as UTF-8", path)
+	}
+	if HasUTF16Mark(content) && bytes.ContainsRune(text, utf8.RuneError) { // The decoder replaces what it cannot decode.
+		return "", fmt.Errorf("%s has a UTF-16 byte order mark, but is not valid UTF-16; save it as UTF-8", path)
 	}
 	return string(text), nil
 }
@@ -66,15 +76,25 @@ func invalid(text string) int {
 	return len(text)
 }
 
-// Lines returns a reader for line-oriented text of any length. It converts \r\n to \n and ensures that the last line also ends with \n. Input without
-// a byte order mark is not decoded.
+// NewReader decodes a stream that is known to be text, such as JSON, according to its byte order mark. It must not read records that may be binary, which
+// can start with the same bytes as a mark.
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
+
+// HasUTF16Mark reports whether data starts with a UTF-16 byte order mark.
+func HasUTF16Mark(data []byte) bool {
+	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
+}
+
+// UTF16Warning is the warning for a first record that may be binary, and for which HasUTF16Mark is true.
+const UTF16Warning = "the input starts like UTF-16 text, but records are not transcoded: if the input is text, convert it with `iconv -f UTF-16 -t UTF-8`"
+
+// Lines returns a reader for records that are separated by line endings. It skips a UTF-8 byte order mark, converts \r\n to \n and ensures that the last
+// line also ends with \n. It never transcodes, because the records may be binary.
 func Lines(r io.Reader) io.Reader {
 	return &lines{from: bufio.NewReader(r), ended: true}
 }
-
-// minBOMByte is the lowest first byte of a byte order mark. Checking it first means that a short line typed by a user does not block waiting for
-// enough bytes to form a mark.
-const minBOMByte = 0xEF
 
 type lines struct {
 	from  *bufio.Reader
@@ -86,9 +106,7 @@ type lines struct {
 func (l *lines) Read(p []byte) (n int, err error) {
 	if !l.begun {
 		l.begun = true
-		if l.marked() {
-			l.from = bufio.NewReader(transform.NewReader(l.from, encoding.BOMOverride(transform.Nop)))
-		}
+		l.skipUTF8Mark()
 	}
 	for n < len(p) && (n == 0 || l.from.Buffered() > 0) {
 		c, err := l.from.ReadByte()
@@ -112,37 +130,13 @@ func (l *lines) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// marked reports whether the input may start with a byte order mark and should be decoded.
-func (l *lines) marked() bool {
-	if first, _ := l.from.Peek(1); len(first) == 0 || first[0] < minBOMByte {
-		return false
+// skipUTF8Mark checks the first byte on its own, so that a short line from a terminal does not wait for enough bytes to form a mark.
+func (l *lines) skipUTF8Mark() {
+	const mark = "\ufeff"
+	if first, _ := l.from.Peek(1); string(first) != mark[:1] {
+		return
 	}
-	switch mark, _ := l.from.Peek(2); string(mark) {
-	case "\xff\xfe":
-		return l.isUTF16(binary.LittleEndian)
-	case "\xfe\xff":
-		return l.isUTF16(binary.BigEndian)
+	if start, _ := l.from.Peek(len(mark)); string(start) == mark {
+		_, _ = l.from.Discard(len(mark)) // Discarding buffered bytes cannot fail.
 	}
-	return true // a UTF-8 mark, or no mark, in which case decoding changes nothing
-}
-
-// isUTF16 reports whether the data after a UTF-16 byte order mark is text, up to the end of the first line or of the buffer. Binary data can start
-// with the same bytes, for example a small negative number in a record.
-func (l *lines) isUTF16(order binary.ByteOrder) bool {
-	latin := false // text contains spaces or digits, whereas two arbitrary bytes usually decode as a Chinese character
-	for n := 4; n <= l.from.Size(); n += 2 {
-		seen, _ := l.from.Peek(n)
-		if len(seen) < n {
-			return latin && len(seen)%2 == 0 && seen[len(seen)-1] != '\n'
-		}
-		r := rune(order.Uint16(seen[n-2:]))
-		switch {
-		case r == '\n':
-			return true
-		case r != '\t' && r != '\r' && !unicode.In(r, unicode.Cf, unicode.Cs) && !unicode.IsGraphic(r):
-			return false
-		}
-		latin = latin || r <= unicode.MaxLatin1
-	}
-	return latin
 }

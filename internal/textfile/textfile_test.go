@@ -29,9 +29,15 @@ func TestReadDecodesEncodings(t *testing.T) {
 		if text, err := Read(file); err != nil || text != saved["UTF-8"] {
 			t.Errorf("%s: %q, %v", name, text, err)
 		}
+		if text, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(content)))); err != nil || string(text) != saved["UTF-8"] {
+			t.Errorf("%s as a stream: %q, %v", name, text, err)
+		}
 	}
 	for content, want := range map[string]string{
 		"a\x00=\x001\x00":       "UTF-16 without a byte order mark",
+		"\xff\xfea\x00b":        "not valid UTF-16",
+		"\xff\xfe\x00\xd8a\x00": "not valid UTF-16",
+		"\ufeffcaf\xe9":         "line 1 is not valid UTF-8",
 		"a=1\nb=caf\xe9\nc=1\n": "line 2 is not valid UTF-8",
 	} {
 		save(content)
@@ -66,17 +72,13 @@ func TestLines(t *testing.T) {
 	inputs := map[string]string{
 		"": "", "a": "a\n", "a\r\nb": "a\nb\n", "a\r\n\r\nb\r\n": "a\n\nb\n", "a\rb\r": "a\rb\r\n", "\r\r\n": "\r\n", "\xff\x01\n": "\xff\x01\n",
 	}
-	for _, binary := range []string{ // binary data that starts like a UTF-16 byte order mark
+	for _, binary := range []string{ // binary data that starts like a byte order mark
 		"\xff\xfe\n", "\xff\xfe\xff\xff\n", "\xff\xfe\x05\x00\n", "\xff\xfeabg\n", "\xfe\xffabc\n", "\xff\xfeA\x00\n\xff\xfeB\x00\n",
-		"\xff\xfe" + strings.Repeat("some words\n", 1000),
+		"\xff\xfe" + strings.Repeat("some words\n", 1000), "\xff\xfe\x0a\x4e\x0a", saved["UTF-16BE"], "\xef\xbb\n",
 	} {
 		inputs[binary] = binary
 	}
-	inputs["\xff\xfe\x0a\x4e\x0a\x00"] = "上\n" // one of its bytes is a newline
-	inputs["\xff\xfe"+strings.Repeat("a\x00", 5000)] = strings.Repeat("a", 5000) + "\n"
-	for _, content := range saved {
-		inputs[content] = saved["UTF-8"]
-	}
+	inputs[saved["UTF-8 with BOM"]] = saved["UTF-8"]
 	for in, want := range inputs {
 		for _, cut := range []func(io.Reader) io.Reader{func(r io.Reader) io.Reader { return r }, iotest.OneByteReader, iotest.DataErrReader} {
 			if got, err := io.ReadAll(Lines(cut(strings.NewReader(in)))); err != nil || string(got) != want {

@@ -74,8 +74,8 @@ func (f *declaredFiles) read(cmd *cobra.Command, args []string, prune bool) (*de
 // sourcesOf reads a file, a directory or standard input. It also returns the paths in a directory that it did not read.
 func sourcesOf(stdin io.Reader, name string) (found []declared.Source, skipped []string, err error) {
 	if name == "-" {
-		text, err := io.ReadAll(io.LimitReader(textfile.Lines(stdin), declared.MaxBytes+1))
-		return []declared.Source{{Name: "standard input", Text: string(text)}}, nil, err
+		text, err := readStandardInput(stdin)
+		return []declared.Source{{Name: standardInput, Text: text}}, nil, err
 	}
 	info, err := os.Stat(name)
 	if err != nil {
@@ -104,9 +104,27 @@ func readDeclared(name string) (string, error) {
 		return "", err
 	}
 	if info.Size() > declared.MaxBytes {
-		return "", fmt.Errorf("%s exceeds the limit of %s: split it into several files", name, output.Bytes(declared.MaxBytes))
+		return "", tooLarge(name)
 	}
 	return textfile.Read(name)
+}
+
+const standardInput = "standard input"
+
+// readStandardInput checks the size before it decodes, because decoding can shrink truncated input to below the limit.
+func readStandardInput(stdin io.Reader) (string, error) {
+	content, err := io.ReadAll(io.LimitReader(stdin, declared.MaxBytes+1))
+	if err != nil {
+		return "", err
+	}
+	if len(content) > declared.MaxBytes {
+		return "", tooLarge(standardInput)
+	}
+	return textfile.Decode(standardInput, content)
+}
+
+func tooLarge(name string) error {
+	return fmt.Errorf("%s exceeds the limit of %s: split it into several files", name, output.Bytes(declared.MaxBytes))
 }
 
 // declaredIn returns the YAML and JSON files in a directory tree, and the other files and links in it. Hidden files are among the

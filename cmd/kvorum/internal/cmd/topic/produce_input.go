@@ -44,11 +44,16 @@ type recordInput struct {
 	inSeconds bool
 }
 
-func newRecordInput(from io.Reader, format string, limit int64) (in *recordInput, err error) {
+// newRecordInput follows a UTF-16 byte order mark only if the input starts with JSON, either by its format or because jsonFirst is set. Any other first
+// field may be binary.
+func newRecordInput(from io.Reader, format string, jsonFirst bool, limit int64) (in *recordInput, err error) {
 	in = &recordInput{timed: strings.Contains(strings.ReplaceAll(format, "%%", ""), "%d")}
 	in.source = recordLimiter{from: from, limit: limit}
 	from = &in.source
 	isText := !sized.MatchString(format)
+	if isText && (jsonFirst || startsWithJSON.MatchString(format)) {
+		from = textfile.NewReader(from)
+	}
 	if isText && (strings.HasSuffix(format, `\n`) || strings.HasSuffix(format, "\n") || endsWithJSON.MatchString(format)) {
 		from = textfile.Lines(from)
 	}

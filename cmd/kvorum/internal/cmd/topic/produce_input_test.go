@@ -10,6 +10,7 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 	for _, c := range []struct{ format, input, want string }{
 		{`%v{json}`, "{\n \"a\": 1\n}\n", `={"a":1} EOF`},
 		{`%v{json}`, "\ufeff{}\r\n1 2 \r\n\r\n", `={} =1 =2 EOF`},
+		{`%v{json}\n`, "\xff\xfe1\x00\r\x00\n\x00", `=1 EOF`},
 		{`%v{json}`, "12", `=12 EOF`},
 		{`%v{json}\n`, "{}\n\n", `={} EOF`},
 		{`%k %v{json}`, "a {}\nb []\n", `a={} b=[] EOF`},
@@ -17,7 +18,7 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 		{`%v{json}`, "{}\n{", `={} line 3: unexpected end of JSON input`},
 		{`%v\n`, " a\n\n", `= a = EOF`},
 	} {
-		in, err := newRecordInput(strings.NewReader(c.input), c.format, inputLimit(1))
+		in, err := newRecordInput(strings.NewReader(c.input), c.format, false, inputLimit(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +35,7 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 
 func TestInputIsLimitedForEachRecord(t *testing.T) {
 	const records = 10_000
-	in, err := newRecordInput(strings.NewReader(strings.Repeat("short\n", records)+strings.Repeat("x", 1<<20)), `%v\n`, 16<<10)
+	in, err := newRecordInput(strings.NewReader(strings.Repeat("short\n", records)+strings.Repeat("x", 1<<20)), `%v\n`, false, 16<<10)
 	read := -1
 	for ; err == nil; read++ {
 		_, err = in.next()
