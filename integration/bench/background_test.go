@@ -106,7 +106,7 @@ func startBackgroundCluster(t *testing.T) *backgroundCluster {
 	d.Start(t.Context())
 	return &backgroundCluster{
 		securedCluster: securedKvorum(d), tiered: tiering.Connect(t, d.Bootstrap(), d.Security...), bucket: store.Root,
-		bytes: cluster.EnvInt(t, historyVariable, 768) << 20,
+		bytes: cluster.EnvInt(t, "KVORUM_BENCH_TIERED_MIB", 768) << 20,
 	}
 }
 

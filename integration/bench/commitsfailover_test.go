@@ -1,10 +1,16 @@
 package bench
 
 import (
+	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testkit/testtier"
 )
@@ -34,4 +40,34 @@ func TestCommitsFailover(t *testing.T) {
 		t.Logf("%s: %v", which, slices.Sorted(slices.Values(all)))
 	}
 	compareTimes(t, "controller failover", seconds["now"], seconds["before"])
+}
+
+// creationLoad creates topics continuously.
+type creationLoad struct {
+	running sync.WaitGroup
+	ended   atomic.Bool
+}
+
+func startCreation(t *testing.T, addresses []string, inFlight int) *creationLoad {
+	l := &creationLoad{}
+	for range inFlight {
+		l.running.Go(func() {
+			c := client{addresses: addresses}
+			defer c.close()
+			for !l.ended.Load() {
+				topic := name()
+				err := c.do(t.Context(), func(conn *broker.Conn) error { return create(conn, topic, 1, requestTimeout) })
+				if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // the response to an earlier attempt can be lost in an election
+					t.Errorf("create %s: %v", topic, err)
+					return
+				}
+			}
+		})
+	}
+	return l
+}
+
+func (l *creationLoad) end() {
+	l.ended.Store(true)
+	l.running.Wait()
 }

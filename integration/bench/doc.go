@@ -6,9 +6,9 @@
 //
 //	KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v -run TEST ./integration/bench
 //
-// The TestNode benchmarks measure a single combined node, and the TestReplication benchmarks three controllers and three brokers in plaintext. The
-// TestDataPath benchmarks compare kvorum with package floor. With KVORUM_BENCH_QUICK=1 instead of KVORUM_BENCH=1, they run three rounds without a warm-up
-// and without Apache Kafka. The TestCommits benchmarks compare kvorum with a build of another commit (`make bench-commits`).
+// TestTransactions and TestControllers compare transactions and metadata changes with Apache Kafka. The TestDataPath benchmarks compare kvorum with
+// package floor. With KVORUM_BENCH_QUICK=1 instead of KVORUM_BENCH=1, they run three rounds without a warm-up and without Apache Kafka. The TestCommits
+// benchmarks compare kvorum with a build of another commit (`make bench-commits`). TestOverload is not a benchmark: it checks a limit on the RSS.
 //
 // Without KVORUM_BENCH=1, each benchmark runs once as a small smoke test, whose figures are meaningless. Most of the smoke tests are in the soak tier.
 package bench

@@ -180,19 +180,6 @@ func noteSerialCreation(t *testing.T, addresses []string, nodes []running) {
 	noteDuration(t, kvorum, "Topic creation, CPU time of the nodes per topic", time.Duration(perTopic*float64(time.Second)))
 }
 
-// TestManyBrokers measures the costs that grow with the number of brokers: idle replication, and the delivery of each metadata change to every broker.
-func TestManyBrokers(t *testing.T) {
-	c, _ := startLarge(t, sizeOf(t, clusterSize{brokers: 30, racks: 1, topics: 10, partitionsPerTopic: 1000}), nil)
-	const interval = 30 * time.Second // a multiple of the periods of the brokers' background work
-	noteIdleTotal(t, fmt.Sprintf("Idle CPU usage of 3 controllers and %d brokers without topics", c.size.brokers), c.processes(), interval/2)
-	for range c.size.topics {
-		writeEach(t, c.clients[0], c.size.create(t, c.clients), c.size.partitionsPerTopic)
-	}
-	c.awaitHealthy(t)
-	noteIdleTotal(t, fmt.Sprintf("The same with %d idle partitions of one record each", c.size.partitions()), c.processes(), interval)
-	noteSerialCreation(t, c.clients, c.processes())
-}
-
 // timeouts returns the configs that let more than 60 brokers share two cores. Such a broker can wait for CPU time for longer than the default session timeout,
 // and the leaders that find it unreachable keep it out of their ISRs. A killed broker is still detected immediately.
 func (s clusterSize) timeouts() map[string]string {

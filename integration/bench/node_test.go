@@ -14,9 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
-	"kvorum/internal/testkit/testtier"
 )
 
 // nodeProperties are the broker configs of both implementations. The short deletion delay frees the disk space of a round soon after it ends. The
@@ -35,60 +33,6 @@ func propertiesOf(t *testing.T, binary string) map[string]string {
 	return properties
 }
 
-// benchNode runs a benchmark on a combined kvorum node and then on a combined Apache Kafka node. The smoke test runs kvorum only, because each JVM
-// start takes ten seconds and TestNodeTraffic already covers Apache Kafka.
-func benchNode(t *testing.T, run func(t *testing.T, s side, node *cluster.Single)) {
-	for _, s := range []side{kvorum, apache} {
-		t.Run(string(s), func(t *testing.T) {
-			if s == apache {
-				testtier.Manual(t, "KVORUM_BENCH")
-			}
-			run(t, s, formatNode(t, s))
-		})
-	}
-}
-
-func formatNode(t *testing.T, s side) *cluster.Single { return formatNodeWith(t, s, nil) }
-
-// formatNodeWith formats a combined node with configs in addition to nodeProperties.
-func formatNodeWith(t *testing.T, s side, extra map[string]string) *cluster.Single {
-	if s == kvorum {
-		properties := propertiesOf(t, cluster.Binary(t))
-		maps.Copy(properties, extra)
-		return cluster.FormatSingleKvorum(t.Context(), t, properties)
-	}
-	kit, properties := requireApache(t), maps.Clone(nodeProperties)
-	maps.Copy(properties, extra)
-	node := cluster.FormatSingleApache(t.Context(), t, kit, kit.StartDriver(t), properties)
-	node.Server.(*peer.Node).JVM = peer.ServerJVM // also in the smoke test, which checks that the JVM accepts the options
-	return node
-}
-
-// startNodesWith starts a combined node of each compared implementation with additional configs.
-func startNodesWith(t *testing.T, extra map[string]string) (both []testNode) {
-	for _, s := range comparedSides() {
-		node := formatNodeWith(t, s, extra)
-		node.StartReady(t.Context(), t)
-		both = append(both, testNode{side: s, node: node})
-	}
-	return both
-}
-
-// testNode is a running combined node of one implementation.
-type testNode struct {
-	side         side
-	node         *cluster.Single
-	tlsListeners tlsListeners
-}
-
-func (c testNode) implementation() side { return c.side }
-
-func (c testNode) processes() []running { return []running{c.node} }
-
-func (c testNode) cpuSeconds(t *testing.T) float64 { return cpuSeconds(t, c.node) }
-
-func (c testNode) target() target { return target{c.node.Bootstrap, 1, c.processes()} }
-
 // availableSides returns both implementations, or only kvorum if Apache Kafka cannot run here.
 func availableSides(t *testing.T) []side {
 	sides := []side{kvorum}
@@ -97,20 +41,6 @@ func availableSides(t *testing.T) []side {
 		sides = append(sides, apache)
 	})
 	return sides
-}
-
-// startSides starts a combined node of each side. If k is not nil, the nodes also have TLS listeners.
-func startSides(t *testing.T, k *keys, sides ...side) (both []testNode) {
-	for _, s := range sides {
-		node := formatNode(t, s)
-		var listeners tlsListeners
-		if k != nil {
-			listeners = k.addListeners(t, node)
-		}
-		node.StartReady(t.Context(), t)
-		both = append(both, testNode{s, node, listeners})
-	}
-	return both
 }
 
 // produceFirst produces one record to an auto-created topic on a single node, retrying until the node is ready.

@@ -42,17 +42,6 @@ func readAllStats() (stats []procStat) {
 	return stats
 }
 
-// programSeconds returns the CPU time of the processes with the given name in this process's session.
-func programSeconds(name string) (seconds float64) {
-	session := readStat("/proc/self/stat").session
-	for _, stat := range readAllStats() {
-		if stat.name == name && stat.session == session {
-			seconds += stat.cpu
-		}
-	}
-	return seconds
-}
-
 // cpuSeconds returns the total user and system CPU time that the nodes' processes have used.
 func cpuSeconds(t *testing.T, nodes ...running) (sum float64) {
 	t.Helper()

@@ -11,15 +11,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// measureTransactions measures transactions on three controllers and three brokers.
-func measureTransactions(t *testing.T, both []*testCluster) {
-	t.Helper()
-	for _, c := range both {
+// TestTransactions compares the rate and the commit latency of small transactions on three controllers and three brokers with Apache Kafka.
+func TestTransactions(t *testing.T) {
+	var both []*testCluster
+	for _, s := range comparedSides() {
+		c := formatSix(t, s)
+		c.start(t)
 		createOn(t, c.clients[0], "transactions", transactionPartitions, 3)
 		c.awaitISR(t, "transactions")
+		both = append(both, c)
 	}
 	measureCommits(t, both)
-	both[0].measureOverhead(t)
 }
 
 // Each transaction writes recordsPerTransaction records to transactionPartitions partitions.
@@ -117,70 +119,4 @@ func transact(ctx context.Context, client *kgo.Client) (time.Duration, error) {
 	}
 	err := client.EndTransaction(ctx, kgo.TryCommit)
 	return time.Since(started), err
-}
-
-// measureOverhead compares the CPU time of producing with and without transactions. Each transaction lasts 100 ms.
-func (c *testCluster) measureOverhead(t *testing.T) {
-	t.Helper()
-	var memory pageCache
-	with, without := []float64{}, []float64{}
-	alternate(sizes.transactionPairs+1, true, false, func(pair int, transactional bool) {
-		topic := fmt.Sprintf("overhead-%d-%t", pair, transactional)
-		createOn(t, c.clients[0], topic, 6, 3)
-		c.awaitISR(t, topic)
-		memory.fill(t)
-		syncDisks()
-		before := c.cpuSeconds(t)
-		if transactional {
-			c.produceTransactions(t, topic)
-		} else {
-			produceBytes(t, c.clients[0], topic, 1024, sizes.transactionBytes)
-		}
-		took := (c.cpuSeconds(t) - before) / (float64(sizes.transactionBytes) / 1e9)
-		switch {
-		case pair == 0: // the first pair is a warm-up
-		case transactional:
-			with = append(with, took)
-		default:
-			without = append(without, took)
-		}
-		removeOn(t, c.clients[0], topic)
-	})
-	if !full {
-		return // the smoke test uses too little CPU time to measure
-	}
-	low, middle, high := interval(with, without)
-	_, median, _ := spread(with)
-	note(t, c.side, "CPU time of all six nodes, produce 1 KiB records in transactions", median, fmt.Sprintf("%.2f s/GB", median))
-	note(t, c.side, "CPU time relative to idempotent produce (95% confidence interval)", 0, fmt.Sprintf("%.3f (%.3f-%.3f)", middle, low, high))
-}
-
-// produceTransactions is like produceBytes, but commits a transaction every 100 ms.
-func (c *testCluster) produceTransactions(t *testing.T, topic string) {
-	t.Helper()
-	client, err := c.transactional("overhead", kgo.DefaultProduceTopic(topic), kgo.ProducerBatchMaxBytes(1_000_000), kgo.MaxBufferedRecords(200_000),
-		kgo.RecordPartitioner(kgo.UniformBytesPartitioner(1_000_000, false, false, nil)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	value := randomBytes(1024)
-	for left := sizes.transactionBytes / len(value); left > 0; {
-		if err := client.BeginTransaction(); err != nil {
-			t.Fatal(err)
-		}
-		written := kgo.AbortingFirstErrPromise(client)
-		for started := time.Now(); left > 0 && time.Since(started) < 100*time.Millisecond; left-- {
-			client.Produce(t.Context(), &kgo.Record{Value: value}, written.Promise())
-		}
-		if err := client.Flush(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if err := written.Err(); err != nil {
-			t.Fatal(err)
-		}
-		if err := client.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-			t.Fatal(err)
-		}
-	}
 }

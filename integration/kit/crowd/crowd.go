@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -28,11 +27,8 @@ type Group struct {
 	Partitions int      // total across all topics
 	// Retry makes members reconnect if the coordinator is unreachable, and rejoin if the coordinator no longer knows them. Otherwise they return the
 	// error.
-	Retry bool
-	// MembersPerConn is the number of members per connection, for nodes that cannot accept one connection per member. If it is 0, each member has its own
-	// connection. Members that share a connection must not leave the group.
-	MembersPerConn int
-	Members        []*Member
+	Retry   bool
+	Members []*Member
 
 	created int
 }
@@ -43,50 +39,20 @@ type Member struct {
 	Epoch int32 // 0 if the member has to join
 
 	group    *Group
-	conn     *lockedConn
+	conn     *broker.Conn
 	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
 	unacked  bool // the current assignment has not been acknowledged yet
 }
 
-// lockedConn is a connection with one request in flight at a time.
-type lockedConn struct {
-	sync.Mutex
-	*broker.Conn
-}
-
 // Add adds a member, which joins with its first heartbeat.
 func (g *Group) Add(ctx context.Context) error {
-	var conn *lockedConn
-	if g.MembersPerConn > 0 && len(g.Members)%g.MembersPerConn > 0 {
-		conn = g.Members[len(g.Members)-1].conn
-	} else {
-		own, err := broker.Dial(ctx, g.Address, "crowd")
-		if err != nil {
-			return err
-		}
-		conn = &lockedConn{Conn: own}
+	conn, err := broker.Dial(ctx, g.Address, "crowd")
+	if err != nil {
+		return err
 	}
 	g.created++
 	g.Members = append(g.Members, &Member{ID: fmt.Sprintf("%s-member-%d", g.ID, g.created), group: g, conn: conn})
 	return nil
-}
-
-// Join adds a member and sends its first heartbeat.
-func (g *Group) Join(ctx context.Context) error {
-	if err := g.Add(ctx); err != nil {
-		return err
-	}
-	return g.Members[len(g.Members)-1].Heartbeat()
-}
-
-// Remove makes the last member leave the group.
-func (g *Group) Remove(context.Context) error {
-	last := len(g.Members) - 1
-	m := g.Members[last]
-	g.Members = g.Members[:last]
-	defer m.conn.Close()
-	m.Epoch = -1
-	return m.Heartbeat()
 }
 
 // Close closes the connections without leaving the group.
@@ -94,16 +60,6 @@ func (g *Group) Close() {
 	for _, m := range g.Members {
 		m.conn.Close()
 	}
-}
-
-// Change calls do to change the group, and returns how long it took for all members to reach the new epoch.
-func (g *Group) Change(ctx context.Context, do func(context.Context) error) (time.Duration, error) {
-	next, start := g.Members[0].Epoch+1, time.Now()
-	if err := do(ctx); err != nil {
-		return 0, err
-	}
-	err := g.Settle(ctx, next)
-	return time.Since(start), err
 }
 
 // Settle sends heartbeats for all unsettled members, without delay, until all members have the same epoch, which is at least the given epoch, and
@@ -179,8 +135,6 @@ const heartbeatTimeout = time.Minute
 
 // Heartbeat sends a heartbeat and applies the response.
 func (m *Member) Heartbeat() error {
-	m.conn.Lock()
-	defer m.conn.Unlock()
 	req, resp := kmsg.NewPtrConsumerGroupHeartbeatRequest(), kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch = 1, m.group.ID, m.ID, m.Epoch
 	if m.Epoch == 0 {
@@ -218,7 +172,7 @@ func (m *Member) recoverFrom(ctx context.Context, err error) bool {
 		m.conn.Close()
 		for ctx.Err() == nil {
 			if conn, err := broker.Dial(ctx, m.group.Address, "crowd"); err == nil {
-				m.conn = &lockedConn{Conn: conn}
+				m.conn = conn
 				break
 			}
 			time.Sleep(10 * time.Millisecond) // wait for the node to start

@@ -1,5 +1,5 @@
 // Package slowlink simulates a slow network inside a test process. It provides a loopback proxy that limits the throughput of each connection in each
-// direction, or that delays the traffic.
+// direction.
 package slowlink
 
 import (
@@ -14,10 +14,9 @@ import (
 // it is.
 const chunkSize = 16 << 10
 
-// Link is a proxy with a rate limit or a delay. It is closed when its test ends.
+// Link is a proxy with a rate limit. It is closed when its test ends.
 type Link struct {
 	to        string
-	roundTrip time.Duration // 0 for a link with a rate limit
 	perSecond atomic.Int64
 	moved     atomic.Int64
 	listener  net.Listener
@@ -26,8 +25,6 @@ type Link struct {
 	mu     sync.Mutex
 	conns  []net.Conn
 	closed bool
-	// downloads counts the bytes that each connection of a link with a delay has delivered to its client.
-	downloads []*atomic.Int64
 }
 
 // New starts a proxy on a free port that forwards connections to the given address. Nothing needs to be listening at that address yet.
@@ -35,11 +32,6 @@ func New(t testing.TB, to string, bytesPerSecond int) *Link {
 	t.Helper()
 	l := &Link{to: to}
 	l.SetRate(bytesPerSecond)
-	return l.listen(t)
-}
-
-func (l *Link) listen(t testing.TB) *Link {
-	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -95,13 +87,6 @@ func (l *Link) join(near, far net.Conn) {
 		return
 	}
 	l.conns = append(l.conns, near, far)
-	if l.roundTrip > 0 {
-		download := new(atomic.Int64)
-		l.downloads = append(l.downloads, download)
-		l.delay(near, far, new(atomic.Int64))
-		l.delay(far, near, download)
-		return
-	}
 	l.wait.Add(2)
 	go l.forward(near, far)
 	go l.forward(far, near)

@@ -14,8 +14,7 @@ type HeartbeatInterval struct {
 // if a heartbeat gets no response within the interval, and franz-go's share consumer does not accept a shorter interval.
 var DefaultHeartbeatInterval = HeartbeatInterval{MaxMs: 5_000, MinMs: 1_000}
 
-// maxHeartbeatsPerSecond is the heartbeat rate limit for the members that share an interval. 2,000 heartbeats per second use about a quarter of a CPU core
-// (TestNodeGroups in integration/bench).
+// maxHeartbeatsPerSecond is the heartbeat rate limit for the members that share an interval. 2,000 heartbeats per second use about a quarter of a CPU core.
 const maxHeartbeatsPerSecond = 1000
 
 // Ms returns the interval for the given number of members that share it. The interval changes in whole seconds, because the Java client logs every

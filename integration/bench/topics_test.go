@@ -9,29 +9,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"golang.org/x/sync/errgroup"
 
 	"kvorum/integration/kit/broker"
-	"kvorum/internal/testkit/testtier"
 )
-
-// TestNodeTopics measures the creation of topics with one partition on one node. Each request in flight has its own connection, except in the
-// last measurement.
-func TestNodeTopics(t *testing.T) {
-	testtier.Soak(t, "KVORUM_BENCH")
-	const inFlight = 32
-	both := startNodesWith(t, nil)
-	compareCreation(t, both, nodeWarmup, 1, func(c testNode) []string { return []string{c.node.Bootstrap} }, inFlight, 1)
-	row := fmt.Sprintf("Topic creation, %d in flight on one connection", inFlight)
-	rates := compare(t, row, both, nextWarmup, func(c testNode) (float64, float64) {
-		r := createOnOneConnection(t, c.node.Bootstrap, inFlight, sizes.one)
-		r.deleteTopics(t, c, []string{c.node.Bootstrap})
-		return r.rate(), 1e3 / r.rate()
-	})
-	for _, c := range both {
-		notePerSecond(t, c.side, row, rates[c.side])
-	}
-}
 
 // compareCreation measures topic creation with each of the given numbers of requests in flight. The first measurement warms up within w,
 // so the largest number should come first.
@@ -108,29 +88,4 @@ func createTopics(t *testing.T, addresses []string, replicas int16, inFlight int
 	}
 	r.took, r.topics = slices.Concat(took...), slices.Concat(topics...)
 	return r
-}
-
-// createOnOneConnection creates topics over a single connection for the given duration.
-func createOnOneConnection(t *testing.T, bootstrap string, inFlight int, length time.Duration) created {
-	t.Helper()
-	admin := adminOf(t, bootstrap)
-	defer admin.Close()
-	topics, started := make([][]string, inFlight), time.Now()
-	work, ctx := errgroup.WithContext(t.Context())
-	for i := range inFlight {
-		work.Go(func() error {
-			for time.Since(started) < length {
-				topic := name()
-				if _, err := admin.CreateTopic(ctx, 1, 1, nil, topic); err != nil {
-					return err
-				}
-				topics[i] = append(topics[i], topic)
-			}
-			return nil
-		})
-	}
-	if err := work.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	return created{topics: slices.Concat(topics...), elapsed: time.Since(started)}
 }

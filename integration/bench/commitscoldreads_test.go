@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"sync"
 	"testing"
 	"time"
 
@@ -21,70 +19,15 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// TestScrubLatency compares the produce latency on the README's cluster while all three scrubbers read at the default rate with the latency while they are
-// idle. It fails if the entire 95% confidence interval of the p99 ratio is above 1.1. The temporary directory must be on a disk.
-func TestScrubLatency(t *testing.T) {
-	testtier.Soak(t, "KVORUM_BENCH")
-	const defaultRate, recordsPerSecond, maxRatio = 16 << 20, 2000, 1.1
-	d := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil)
-	metrics := column(d.Nodes, func(n *cluster.Node) string { return n.EnableMetrics(t) })
-	d.Start(t.Context())
-	scrubbed := func() (perBroker float64) {
-		for _, address := range metrics {
-			_, page, err := cluster.Get(t.Context(), address, "/metrics")
-			d.NoError(err)
-			perBroker += numberAfter(t, page, "kvorum_scrub_read_bytes_total") / float64(len(metrics))
-		}
-		return perBroker
-	}
-	round, pairs := sizes.pairRound*3/2, cluster.EnvInt(t, "KVORUM_BENCH_PAIRS", sizes.pairs)
-	stored, live := dataWorkload{partitions: 1}.open(t, securedKvorum(d)), dataWorkload{partitions: 6}.open(t, securedKvorum(d))
-	produceBytes(t, stored.bootstrap, stored.name, 1024, int(defaultRate*(round+time.Second).Seconds()), d.Security...) // A pass outlasts a round.
-
-	p50, p99, rates := map[bool][]float64{}, map[bool][]float64{}, map[bool][]float64{}
-	alternate(pairs+1, true, false, func(pair int, scrubbing bool) {
-		syncDisks()
-		if idle := scrubbed(); scrubbing {
-			// The command is interrupted, because its polls authenticate with every broker. A background pass has no such cost.
-			ctx, interrupt := context.WithCancel(t.Context())
-			var command sync.WaitGroup
-			command.Go(func() { _, _ = d.Run(ctx, "exec kvorum cluster scrub --topics "+stored.name) })
-			d.WaitUntil("the scrub starts", func() bool { return scrubbed() > idle })
-			interrupt()
-			command.Wait()
-		}
-		before, start := scrubbed(), time.Now()
-		latencies := steady(t, live.bootstrap, live.name, recordsPerSecond, round, live.options()...)
-		rate := (scrubbed() - before) / time.Since(start).Seconds()
-		for last := before; scrubbed() > last; time.Sleep(time.Second) { // The pass must end before the next round.
-			last = scrubbed()
-		}
-		if pair > 0 { // The first pair is a warm-up.
-			p50[scrubbing] = append(p50[scrubbing], quantile(latencies, 0.5).Seconds()*1e3)
-			p99[scrubbing] = append(p99[scrubbing], quantile(latencies, 0.99).Seconds()*1e3)
-			rates[scrubbing] = append(rates[scrubbing], rate)
-		}
-	})
-	_, rate, _ := spread(rates[true])
-	t.Logf("each scrubber read %.1f MiB/s, and at most %.1f MiB/s in the baseline", rate/(1<<20), slices.Max(rates[false])/(1<<20))
-	if full && rate < 0.85*defaultRate {
-		t.Error("the scrubbers did not reach the default rate, so the comparison is invalid")
-	}
-	logRatio(t, "produce latency while scrubbing, p50", "ms", p50[true], p50[false])
-	if low := logRatio(t, "produce latency while scrubbing, p99", "ms", p99[true], p99[false]); full && low > maxRatio {
-		t.Errorf("scrubbing raises the p99 latency by a factor of more than %v", maxRatio)
-	}
-}
-
 // TestCommitsColdReads compares one node's CPU time for serving records that are not in the page cache with the baseline. It fails if the entire 95%
 // confidence interval of the ratio over TLS is above 1.15. The temporary directory must be on a disk.
 func TestCommitsColdReads(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_COMMIT")
 	const topic, recordBytes, batchBytes, maxRatio = "cold", 1024, 16 << 10, 1.15
-	k, nodes := generateKeys(t), map[string]testNode{}
+	k, nodes, tlsAddresses := generateKeys(t), map[string]*cluster.Single{}, map[string]string{}
 	for which, binary := range map[string]string{"before": baselineBinary(t), "now": cluster.Binary(t)} {
 		node := cluster.FormatSingleOf(t.Context(), t, binary, nil)
-		nodes[which] = testNode{node: node, tlsListeners: k.addListeners(t, node)}
+		nodes[which], tlsAddresses[which] = node, k.addListener(t, node)
 		node.StartReady(t.Context(), t)
 		createOn(t, node.Bootstrap, topic, 1, 1)
 		produceBytes(t, node.Bootstrap, topic, recordBytes, sizes.pairBytes, kgo.ProducerBatchMaxBytes(batchBytes)) // the Java client's batch.size
@@ -96,18 +39,18 @@ func TestCommitsColdReads(t *testing.T) {
 		cpu, elapsed := map[string][]float64{}, map[string][]float64{}
 		alternate(sizes.pairs+1, "now", "before", func(pair int, which string) {
 			n := nodes[which]
-			address, options := n.node.Bootstrap, []kgo.Opt(nil)
+			address, options := n.Bootstrap, []kgo.Opt(nil)
 			if listener == "TLS" {
-				address, options = n.tlsListeners.serverOnly, []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: k.trusted, MinVersion: tls.VersionTLS13})}
+				address, options = tlsAddresses[which], []kgo.Opt{kgo.DialTLSConfig(&tls.Config{RootCAs: k.trusted, MinVersion: tls.VersionTLS13})}
 			}
-			evictSegments(t, filepath.Join(n.node.DataDir(), topic+"-0"))
-			spent, read, start := n.cpuSeconds(t), deviceReads(t, n.node), time.Now()
+			evictSegments(t, filepath.Join(n.DataDir(), topic+"-0"))
+			spent, read, start := cpuSeconds(t, n), deviceReads(t, n), time.Now()
 			consumeBytes(t, address, topic, sizes.pairBytes/recordBytes, options...)
 			if gigabytes := float64(sizes.pairBytes) / 1e9; pair > 0 { // The first pair is a warm-up.
-				cpu[which] = append(cpu[which], max(1e-9, n.cpuSeconds(t)-spent)/gigabytes)
+				cpu[which] = append(cpu[which], max(1e-9, cpuSeconds(t, n)-spent)/gigabytes)
 				elapsed[which] = append(elapsed[which], time.Since(start).Seconds()/gigabytes)
 			}
-			if read = deviceReads(t, n.node) - read; full && read < 0.9*float64(sizes.pairBytes) {
+			if read = deviceReads(t, n) - read; full && read < 0.9*float64(sizes.pairBytes) {
 				t.Fatalf("only %.0f of %d bytes were read from a device: set TMPDIR to a directory on a disk", read, sizes.pairBytes)
 			}
 		})

@@ -11,53 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"kvorum/internal/testkit/testtier"
 )
-
-// TestNodeTraffic measures the latency and throughput of one node, first in plaintext and then with TLS.
-func TestNodeTraffic(t *testing.T) {
-	testtier.Soak(t, "KVORUM_BENCH")
-	k := generateKeys(t)
-	both := startSides(t, k, availableSides(t)...)
-	t.Run("throughput", func(t *testing.T) { measureRates(t, both) })
-	t.Run("latency", func(t *testing.T) { measureLatency(t, both) })
-	t.Run("tls", func(t *testing.T) {
-		measureTLSThroughput(t, both, k)
-		measureAuthentication(t, both, k)
-	})
-}
-
-// measureRates measures the produce and consume throughput of one node and its CPU time per gigabyte. The franz-go client runs on the same cores.
-// The record values are random, so they do not compress.
-func measureRates(t *testing.T, both []testNode) {
-	t.Helper()
-	plaintext := func(c testNode) string { return c.node.Bootstrap }
-	compareTransfers(t, both, nodeWarmup, "1 KiB records", 1024, sizes.bytes, plaintext)
-	compareTransfers(t, both, nextWarmup, "100 B records", 100, sizes.bytes/6, plaintext)
-	for _, c := range both {
-		noteRSS(t, c.side, "RSS after the throughput rounds", c.node)
-	}
-}
-
-// compareTransfers produces and then consumes total bytes in each round, through the given listener of each node.
-func compareTransfers(t *testing.T, both []testNode, w warmup, workload string, size, total int, listener func(testNode) string,
-	options ...kgo.Opt) {
-	t.Helper()
-	var memory pageCache
-	rounds := compare(t, workload, both, w, func(c testNode) (r rates, cost float64) {
-		memory.fill(t)
-		c.target().transferBy(t, &r, name(), size, total, listener(c), options...)
-		return r, float64(total)/r.produce[0] + float64(total)/r.consume[0]
-	})
-	for _, c := range both {
-		r := rounds[c.side]
-		noteRate(t, c.side, "Produce throughput, "+workload, size, column(r, func(r rates) float64 { return r.produce[0] }))
-		noteCPU(t, c.side, "CPU time, produce "+workload, column(r, func(r rates) float64 { return r.produceCPU[0] }))
-		noteRate(t, c.side, "Consume throughput, "+workload, size, column(r, func(r rates) float64 { return r.consume[0] }))
-		noteCPU(t, c.side, "CPU time, consume "+workload, column(r, func(r rates) float64 { return r.consumeCPU[0] }))
-	}
-}
 
 // rates holds the results of one side's rounds: the throughput in bytes per second and the CPU time in seconds per gigabyte.
 type rates struct {
@@ -119,27 +73,6 @@ func noteCPU(t *testing.T, s side, name string, all []float64) {
 func spread(all []float64) (lowest, median, highest float64) {
 	all = slices.Sorted(slices.Values(all))
 	return all[0], all[len(all)/2], all[len(all)-1]
-}
-
-// measureLatency measures the produce latency at fixed rates.
-func measureLatency(t *testing.T, both []testNode) {
-	t.Helper()
-	for _, c := range both {
-		createOn(t, c.node.Bootstrap, "steady", 6, 1)
-	}
-	w := nodeWarmup
-	for _, rate := range []int{1000, 5000} {
-		syncDisks()
-		row := fmt.Sprintf("Produce latency at %d records/s", rate)
-		rounds := compare(t, row, both, w, func(c testNode) ([]time.Duration, float64) {
-			latencies := steady(t, c.node.Bootstrap, "steady", rate, sizes.steady)
-			return latencies, latencyCost(latencies)
-		})
-		for _, c := range both {
-			noteLatency(t, c.side, row, slices.Concat(rounds[c.side]...))
-		}
-		w = nextWarmup
-	}
 }
 
 func removeOn(t *testing.T, bootstrap, topic string) {
