@@ -44,3 +44,17 @@ func TestInputIsLimitedForEachRecord(t *testing.T) {
 		t.Errorf("got %v after %d records", err, read)
 	}
 }
+
+func TestOnlyAFirstFieldWithASchemaMakesTheInputText(t *testing.T) {
+	for format, want := range map[string]string{`%v\n`: "1 2", `%k %v\n`: "\x002\x00"} {
+		f := produceFlags{format: format, schemas: produceSchemas{value: "topic"}}
+		f.produce.Topic = "orders"
+		read, err := f.reader(strings.NewReader("\xff\xfe1\x00 \x002\x00"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r, err := read(); err != nil || string(r.Value) != want {
+			t.Errorf("%s: got %+v, %v; want the value %q", format, r, err, want)
+		}
+	}
+}
