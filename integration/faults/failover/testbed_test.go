@@ -73,7 +73,7 @@ type testbed struct {
 	applicationProbes []*probe // set by measureApplications
 }
 
-// startTestbed starts a cluster and its load, and returns when they are ready for a fault. implementation is kvorum, apache or the commit of a release.
+// startTestbed starts a cluster and its load, and returns when they are ready for a fault. implementation is kvorum or apache.
 func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	t.Helper()
 	places := make([]cluster.Place, replicas)
@@ -85,13 +85,10 @@ func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	for i := range places {
 		places[i] = cluster.Place{Host: b.network.Address(i), Wrap: b.network.Wrap(i)}
 	}
-	switch implementation {
-	case apache:
+	if implementation == apache {
 		b.startApache(places)
-	case kvorum:
-		b.startKvorum(cluster.Binary(t), places)
-	default:
-		b.startKvorum(cluster.ReleaseBinary(t, implementation), places)
+	} else {
+		b.startKvorum(places)
 	}
 	b.note("started")
 	b.createTopics()
@@ -104,12 +101,12 @@ func startTestbed(t *testing.T, implementation, topology string) *testbed {
 	return b
 }
 
-func (b *testbed) startKvorum(binary string, places []cluster.Place) {
+func (b *testbed) startKvorum(places []cluster.Place) {
 	format := cluster.FormatReference
 	if len(places) > replicas {
 		format = cluster.FormatSixProcessesAt
 	}
-	b.deployment = format(b.t.Context(), b.t, binary, places)
+	b.deployment = format(b.t.Context(), b.t, cluster.Binary(b.t), places)
 	for _, n := range b.deployment.Nodes {
 		b.machines = append(b.machines, &machine{server: n, id: n.ID, client: n.Client})
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -13,7 +14,7 @@ import (
 	"kvorum/internal/testkit/testtier"
 )
 
-// LastRelease is the commit of the latest release, from which the tests upgrade and to which they downgrade. LastVersion is its version.
+// LastRelease is the commit of the latest release, from which the tests upgrade. LastVersion is its version.
 const LastRelease, LastVersion = "3a8b9129", "0.10.0"
 
 // BuildCommit builds cmd/kvorum at a revision and returns the path of the binary and the commit. The suite's next call overwrites the binary.
@@ -50,13 +51,23 @@ func ReleaseBinary(t testing.TB, commit string) string {
 	return binary
 }
 
-// buildRelease is BuildCommit for a released commit. The binary is kept for later test runs.
-// If the commit is missing, the error wraps ErrNoCommit.
+// buildRelease is BuildCommit for a released commit. The binary is kept in the user's cache directory, so that all checkouts share it. The lock makes
+// concurrent test binaries wait for one build.
 func buildRelease(commit string) (binary string, err error) {
-	if _, err := git("rev-parse", "--verify", commit+"^{commit}"); err != nil {
+	hash, err := git("rev-parse", "--verify", commit+"^{commit}")
+	if err != nil {
 		return "", fmt.Errorf("build the release %s: %w: %w", commit, ErrNoCommit, err)
 	}
-	binary = testrepo.Path(".cache", "integration", "kvorum-"+commit)
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return "", fmt.Errorf("build the release %s: %w", commit, err)
+	}
+	binary = filepath.Join(cache, "kvorum-releases", hash+"-"+runtime.GOOS+"-"+runtime.GOARCH, "kvorum")
+	lock, err := lockPath(binary)
+	if err != nil {
+		return "", fmt.Errorf("build the release %s: %w", commit, err)
+	}
+	defer lock.Close()
 	if _, err := os.Stat(binary); err == nil {
 		return binary, nil
 	}

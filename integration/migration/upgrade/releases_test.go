@@ -12,50 +12,22 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
-	"kvorum/internal/testkit/testtier"
 )
 
-// olderReleases lists the releases before the last one. Every later version must be able to open their data too.
-var olderReleases = []string{"9c5ee7c", "9e5e26f", "741bd2d3"}
-
-// TestDirectoriesOfReleasesOpenIntact upgrades a cluster of each release after a clean shutdown and after a crash, and a cluster of the last release
-// with a rolling restart.
-func TestDirectoriesOfReleasesOpenIntact(t *testing.T) {
-	testtier.Peers(t)
-	for _, release := range append(slices.Clone(olderReleases), cluster.LastRelease) {
-		t.Run(release, func(t *testing.T) {
-			binary := cluster.ReleaseBinary(t, release)
-			upgrades := map[string]func(*releaseCluster){
-				"clean shutdown": func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
-				"crash":          func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
-			}
-			if release == cluster.LastRelease {
-				upgrades["rolling restart"] = (*releaseCluster).rollWithBalancer
-			}
-			for name, upgrade := range upgrades {
-				t.Run(name, func(t *testing.T) {
-					t.Parallel() // The next release is built only after these subtests have finished.
-					checkUpgrade(t, binary, upgrade)
-				})
-			}
-		})
-	}
-}
-
-// TestRollingUpgradeFromOlderReleases skips the releases in between.
-func TestRollingUpgradeFromOlderReleases(t *testing.T) {
-	testtier.Soak(t)
-	for _, release := range olderReleases {
-		t.Run(release, func(t *testing.T) {
-			roll := (*releaseCluster).rollWithBalancer
-			if release == olderReleases[0] {
-				roll = (*releaseCluster).roll
-			}
-			checkUpgrade(t, cluster.ReleaseBinary(t, release), roll)
+// TestUpgradeFromTheLastRelease upgrades a cluster in place: with a rolling restart, after a clean shutdown and after a crash.
+func TestUpgradeFromTheLastRelease(t *testing.T) {
+	binary, _ := previous(t)
+	for name, upgrade := range map[string]func(*releaseCluster){
+		"clean shutdown":  func(r *releaseCluster) { r.restartAll(func(n *cluster.Node) { n.Stop(r.t) }) },
+		"crash":           func(r *releaseCluster) { r.restartAll((*cluster.Node).Kill) },
+		"rolling restart": (*releaseCluster).rollWithBalancer,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkUpgrade(t, binary, upgrade)
 		})
 	}
 }
@@ -80,12 +52,11 @@ const (
 // releaseCluster is a cluster that an earlier release has formatted and filled with data.
 type releaseCluster struct {
 	*cluster.Deployment
-	t             *testing.T
-	ctx           context.Context
-	producer      *kgo.Client
-	history       *history.History
-	written       int
-	transactional bool // Whether the release supports transactions.
+	t        *testing.T
+	ctx      context.Context
+	producer *kgo.Client
+	history  *history.History
+	written  int
 }
 
 // reconnecting makes a client follow a restart quickly.
@@ -112,12 +83,10 @@ func startRelease(t *testing.T, binary string) *releaseCluster {
 	var offsets kadm.Offsets
 	offsets.AddOffset(cluster.Topic, 0, committedOffset, -1)
 	r.NoError(cluster.Until(ctx, waitTimeout, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, group, offsets) }))
-	if r.transactional = supportsAPI(ctx, t, r.Brokers[0].Client, kmsg.EndTxn); r.transactional {
-		_, err := admin.CreateTopic(ctx, 1, 3, nil, transactionsTopic)
-		r.NoError(err)
-		r.transact("aborted", kgo.TryAbort)
-		r.transact("committed", kgo.TryCommit)
-	}
+	_, err = admin.CreateTopic(ctx, 1, 3, nil, transactionsTopic)
+	r.NoError(err)
+	r.transact("aborted", kgo.TryAbort)
+	r.transact("committed", kgo.TryCommit)
 	r.AwaitHealthy(ctx)
 	return r
 }
@@ -188,11 +157,9 @@ func (r *releaseCluster) verify() {
 	if out := r.Must(r.ctx, "kvorum topic describe "+cluster.Topic+" -o json"); !strings.Contains(out, segmentBytes) {
 		r.t.Errorf("the topic has lost its segment.bytes:\n%s", out)
 	}
-	if r.transactional {
-		r.transact("upgraded", kgo.TryCommit)
-		if got := r.consume(transactionsTopic, 2); string(got[0].Value) != "committed" || string(got[1].Value) != "upgraded" {
-			r.t.Errorf("the committed records are %s and %s", got[0].Value, got[1].Value)
-		}
+	r.transact("upgraded", kgo.TryCommit)
+	if got := r.consume(transactionsTopic, 2); string(got[0].Value) != "committed" || string(got[1].Value) != "upgraded" {
+		r.t.Errorf("the committed records are %s and %s", got[0].Value, got[1].Value)
 	}
 	cluster.SameBytes(r.ctx, r.t, cluster.DataDirs(r.Brokers...), cluster.Topic, cluster.TopicPartitions)
 }

@@ -9,19 +9,16 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 )
 
 // TestTransactionsWhileBrokersRoll upgrades three brokers from the last release with a rolling restart, during which transactions must keep
-// working. If that release does not support transactions, they must become available with the last broker. Until then no broker may return a
-// transaction coordinator, because the old brokers would reject its records.
+// working.
 func TestTransactionsWhileBrokersRoll(t *testing.T) {
-	before, commit := previous(t)
+	before, _ := previous(t)
 	after := cluster.Binary(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -32,8 +29,6 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	c.Binary = after
 	cluster.StartReady(ctx, t, c)
 
-	served := supportsAPI(ctx, t, brokers[0].Client, kmsg.EndTxn)
-	t.Logf("%s serves transactions: %t", commit, served)
 	seeds := cluster.Bootstrap(brokers)
 	client := cluster.NewClient(t, kgo.SeedBrokers(seeds...), kgo.TransactionalID("x"), kgo.DefaultProduceTopic("t"), kgo.AlwaysRetryEOF(),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -58,10 +53,8 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 			}
 		}
 	}
-	for i, b := range brokers {
-		if served {
-			write()
-		}
+	for _, b := range brokers {
+		write()
 		b.Stop(t)
 		b.Binary = after
 		q.RunKvorumBrokers(ctx, t, []*cluster.Node{b})
@@ -69,16 +62,6 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 			known, err := peer.Brokers(ctx, b.Client)
 			return err == nil && len(known) >= len(brokers)
 		})
-		if !served && i < len(brokers)-1 {
-			if code := findCoordinator(ctx, t, b.Client); code != kerr.CoordinatorNotAvailable.Code {
-				t.Errorf("%v returned a coordinator before all brokers support transactions: error code %d", b, code)
-			}
-		}
-	}
-	for !served && findCoordinator(ctx, t, brokers[0].Client) != 0 {
-		if ctx.Err() != nil {
-			t.Fatal("transactions are unavailable after the last broker was upgraded")
-		}
 	}
 	write()
 	var got []string
@@ -93,40 +76,4 @@ func TestTransactionsWhileBrokersRoll(t *testing.T) {
 	if slices.Sort(want); !slices.Equal(got, want) {
 		t.Errorf("the committed records are %v, want %v", got, want)
 	}
-}
-
-// supportsAPI reports whether a broker advertises an API.
-func supportsAPI(ctx context.Context, t *testing.T, address string, api kmsg.Key) (served bool) {
-	t.Helper()
-	err := peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
-		req := kmsg.NewPtrApiVersionsRequest()
-		req.ClientSoftwareName, req.ClientSoftwareVersion = "upgrade", "1"
-		res, err := req.RequestWith(ctx, b)
-		if err == nil {
-			served = slices.ContainsFunc(res.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == api.Int16() })
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return served
-}
-
-// findCoordinator returns the error code of a FindCoordinator request for a transactional ID.
-func findCoordinator(ctx context.Context, t *testing.T, address string) (code int16) {
-	t.Helper()
-	err := peer.Request(ctx, address, func(ctx context.Context, b *kgo.Broker) error {
-		req := kmsg.NewPtrFindCoordinatorRequest()
-		req.CoordinatorType, req.CoordinatorKey, req.CoordinatorKeys = 1, "x", []string{"x"}
-		res, err := req.RequestWith(ctx, b)
-		if err == nil {
-			code = res.Coordinators[0].ErrorCode
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return code
 }

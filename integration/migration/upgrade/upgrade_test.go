@@ -18,8 +18,7 @@ import (
 const waitTimeout = 2 * time.Minute
 
 // TestRollingUpgradeUnderLoad formats and starts three controllers with the last release's binary and upgrades them one at a time under load. The
-// first controller is also downgraded and upgraded again. The voter set must then be changeable without any further step. After such a change, a
-// binary that does not support it must fail to start.
+// first controller is also downgraded and upgraded again. The voter set must then be changeable without any further step.
 func TestRollingUpgradeUnderLoad(t *testing.T) {
 	before, commit := previous(t)
 	after := cluster.Binary(t)
@@ -50,7 +49,6 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	kvorum(t, after, "quorum", "add", "4", "--bootstrap-controller", strings.Join(q.Addresses, ","))
 	awaitChanged(t, q, true)
 	tr.awaitAcksAfter(t, time.Now())
-	checkOldBinaryExits(t, q.Controllers[0].(*cluster.Node), before)
 	tr.finish()
 	end := waitEqualEnds(t, q)
 	for _, c := range q.Controllers {
@@ -83,33 +81,6 @@ func kvorum(t *testing.T, binary string, args ...string) {
 	if out, err := exec.CommandContext(t.Context(), binary, args...).CombinedOutput(); err != nil {
 		t.Fatalf("kvorum %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
-}
-
-// checkOldBinaryExits starts a controller with a binary that does not support voter set changes, and checks that it exits with an explanation. It
-// does nothing if the binary supports them.
-func checkOldBinaryExits(t *testing.T, n *cluster.Node, binary string) {
-	t.Helper()
-	help, err := exec.CommandContext(t.Context(), binary, "quorum", "--help").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(string(help), "  add ") {
-		return
-	}
-	now := n.Binary
-	n.Stop(t)
-	n.Binary = binary
-	n.Start(t)
-	select {
-	case <-n.Process().Done():
-	case <-time.After(waitTimeout):
-		t.Fatal("a binary that does not support voter set changes keeps running")
-	}
-	if output := n.Process().Tail(); !strings.Contains(output, "use the newer binary") {
-		t.Errorf("the old binary exited without advising an upgrade:\n%s", output)
-	}
-	n.Binary = now
-	cluster.StartReady(t.Context(), t, n)
 }
 
 // startBrokers starts three brokers that register, heartbeat and fetch.

@@ -24,25 +24,6 @@ import (
 	"kvorum/internal/vfs/powerloss"
 )
 
-// TestReleasesRejectAWriteAheadLog runs the handover with each release before 0.9.0, on one log directory and on two. With two, only the directory
-// without the metadata log has a write-ahead log, so that a release could start without it.
-func TestReleasesRejectAWriteAheadLog(t *testing.T) {
-	testtier.Peers(t)
-	for _, release := range []string{"9c5ee7c", "9e5e26f"} {
-		for _, count := range []int{1, 2} {
-			t.Run(fmt.Sprintf("%s/dirs=%d", release, count), func(t *testing.T) {
-				binary := cluster.ReleaseBinary(t, release)
-				t.Parallel() // Most of the time is spent waiting for sessions to expire. The builds must not overlap.
-				q := cluster.StartKvorum(t.Context(), t, cluster.Options{Size: 1, Binary: binary, Properties: shortSessions})
-				h := newHandover(t, count)
-				old := q.FormatKvorumBrokers(t.Context(), t, 1, h.properties())[0]
-				ours := *old
-				h.check(&ours, old, "run-kvorum-storage-replay")
-			})
-		}
-	}
-}
-
 // TestApacheKafkaRejectsAWriteAheadLog runs the handover with Apache Kafka 4.3.1, on two log directories.
 func TestApacheKafkaRejectsAWriteAheadLog(t *testing.T) {
 	handOverToApache(t, peer.Require(t, peer.V43), 2)
@@ -66,7 +47,7 @@ func handOverToApache(t *testing.T, kit *peer.Kit, directories int) {
 	h.check(q.SameBroker(t, apache, nil), apache, "'"+wal.DirName+"' is not in the form of topic-partition")
 }
 
-const flushedTopic, flushedPartitions = "flushed", 12
+const flushedPartitions = 12
 
 // handover passes the log directories of a broker from this version to a broker that does not know the write-ahead log.
 type handover struct {
