@@ -79,15 +79,19 @@ func TestProducePreservesBinaryValues(t *testing.T) {
 	broker, topic := sharedBroker(t), uniqueName("bytes")
 	mustRun(t, broker, "topic create "+topic)
 	for _, c := range []struct{ format, input string }{
-		{`%v\n`, "\xff\xfe\xff\xff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\xfea\x00\n\x00"},
+		{`%v{hex}\n`, "fffeffff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\x01\n\xff\xfe\n"},
 	} {
-		r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker)
-		if r.code != exit.OK || strings.Contains(r.stderr, "starts like UTF-16") != strings.HasPrefix(c.input, "\xff\xfe") {
+		if r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker); r.code != exit.OK {
 			t.Errorf("%s: %+v", c.format, r)
 		}
 	}
+	for _, command := range []string{"topic produce " + topic + " -b ", "compat kafka-console-producer --topic " + topic + " --bootstrap-server "} {
+		if r := kvorumReads(t, "\xff\xfea\x00\n\x00", strings.Fields(command+broker)...); r.code == exit.OK || !strings.Contains(r.stderr, "iconv -f UTF-16") {
+			t.Errorf("%s must reject input that may be UTF-16: %+v", command, r)
+		}
+	}
 	r := kvorum(t, "topic", "consume", topic, "-o", ":end", "-f", "%v{hex} ", "-b", broker)
-	if want := "fffeffff 610d0a62 fffe0a fffe6100 00 "; r.stdout != want {
+	if want := "fffeffff 610d0a62 fffe0a ff01 fffe "; r.stdout != want {
 		t.Errorf("got %+v, want %q", r, want)
 	}
 }

@@ -58,7 +58,7 @@ func DecodeProperties(path string, content []byte) (string, error) {
 	if bytes.IndexByte(text, 0) >= 0 {
 		return "", fmt.Errorf("%s is a binary file, or UTF-16 without a byte order mark; save it as UTF-8", path)
 	}
-	if HasUTF16Mark(content) && bytes.ContainsRune(text, utf8.RuneError) { // The decoder replaces what it cannot decode.
+	if hasUTF16Mark(content) && bytes.ContainsRune(text, utf8.RuneError) { // The decoder replaces what it cannot decode.
 		return "", fmt.Errorf("%s has a UTF-16 byte order mark, but is not valid UTF-16; save it as UTF-8", path)
 	}
 	return string(text), nil
@@ -82,16 +82,17 @@ func NewReader(r io.Reader) io.Reader {
 	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
 }
 
-// HasUTF16Mark reports whether data starts with a UTF-16 byte order mark.
-func HasUTF16Mark(data []byte) bool {
+// hasUTF16Mark reports whether data starts with a UTF-16 byte order mark.
+func hasUTF16Mark(data []byte) bool {
 	return bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff"))
 }
 
-// UTF16Warning is the warning for a first record that may be binary, and for which HasUTF16Mark is true.
-const UTF16Warning = "the input starts like UTF-16 text, but records are not transcoded: if the input is text, convert it with `iconv -f UTF-16 -t UTF-8`"
+// errUTF16Records is the error for lines that could be UTF-16 text as well as binary records. Either guess would store wrong records for some input.
+var errUTF16Records = errors.New("the input starts with a UTF-16 byte order mark, but records may be binary and are never transcoded: " +
+	"convert text with `iconv -f UTF-16 -t UTF-8`, or give binary records to `kvorum topic produce` in a format such as `%v{hex}\\n` or `%V{big32}%v`")
 
 // Lines returns a reader for records that are separated by line endings. It skips a UTF-8 byte order mark, converts \r\n to \n and ensures that the last
-// line also ends with \n. It never transcodes, because the records may be binary.
+// line also ends with \n. It fails on a UTF-16 byte order mark.
 func Lines(r io.Reader) io.Reader {
 	return &lines{from: bufio.NewReader(r), ended: true}
 }
@@ -105,8 +106,10 @@ type lines struct {
 // Read returns the available data without waiting for more, because the input may be interactive.
 func (l *lines) Read(p []byte) (n int, err error) {
 	if !l.begun {
+		if err := l.skipMark(); err != nil {
+			return 0, err
+		}
 		l.begun = true
-		l.skipUTF8Mark()
 	}
 	for n < len(p) && (n == 0 || l.from.Buffered() > 0) {
 		c, err := l.from.ReadByte()
@@ -130,13 +133,18 @@ func (l *lines) Read(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// skipUTF8Mark checks the first byte on its own, so that a short line from a terminal does not wait for enough bytes to form a mark.
-func (l *lines) skipUTF8Mark() {
-	const mark = "\ufeff"
-	if first, _ := l.from.Peek(1); string(first) != mark[:1] {
-		return
+// skipMark checks the first byte on its own, so that a short line from a terminal does not wait for enough bytes to form a mark.
+func (l *lines) skipMark() error {
+	const mark = "\ufeff" // No other mark starts with a lower byte.
+	if first, _ := l.from.Peek(1); string(first) < mark[:1] {
+		return nil
 	}
-	if start, _ := l.from.Peek(len(mark)); string(start) == mark {
+	start, _ := l.from.Peek(len(mark))
+	if hasUTF16Mark(start) {
+		return errUTF16Records
+	}
+	if string(start) == mark {
 		_, _ = l.from.Discard(len(mark)) // Discarding buffered bytes cannot fail.
 	}
+	return nil
 }

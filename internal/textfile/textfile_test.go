@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -72,11 +73,11 @@ func TestLines(t *testing.T) {
 	inputs := map[string]string{
 		"": "", "a": "a\n", "a\r\nb": "a\nb\n", "a\r\n\r\nb\r\n": "a\n\nb\n", "a\rb\r": "a\rb\r\n", "\r\r\n": "\r\n", "\xff\x01\n": "\xff\x01\n",
 	}
-	for _, binary := range []string{ // binary data that starts like a byte order mark
-		"\xff\xfe\n", "\xff\xfe\xff\xff\n", "\xff\xfe\x05\x00\n", "\xff\xfeabg\n", "\xfe\xffabc\n", "\xff\xfeA\x00\n\xff\xfeB\x00\n",
-		"\xff\xfe" + strings.Repeat("some words\n", 1000), "\xff\xfe\x0a\x4e\x0a", saved["UTF-16BE"], "\xef\xbb\n",
-	} {
-		inputs[binary] = binary
+	inputs["\xef\xbb\n"] = "\xef\xbb\n"
+	for _, name := range []string{"UTF-16LE", "UTF-16BE"} {
+		if got, err := io.ReadAll(Lines(iotest.OneByteReader(strings.NewReader(saved[name])))); len(got) > 0 || !errors.Is(err, errUTF16Records) {
+			t.Errorf("%s: got %q, %v", name, got, err)
+		}
 	}
 	inputs[saved["UTF-8 with BOM"]] = saved["UTF-8"]
 	for in, want := range inputs {

@@ -19,7 +19,6 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/textfile"
 )
 
 // produceFlags holds the flags of `kvorum topic produce`, which have the same names as in rpk.
@@ -149,8 +148,6 @@ func (f *produceFlags) reader(from io.Reader) (func() (*kgo.Record, error), erro
 		}
 		switch {
 		case f.warning.Load() != nil:
-		case in.count == 1 && !sized.MatchString(f.format) && (textfile.HasUTF16Mark(r.Key) || textfile.HasUTF16Mark(r.Value)):
-			f.warning.Store(new(textfile.UTF16Warning))
 		case in.inSeconds:
 			f.warning.Store(new(fmt.Sprintf("the timestamp of record %d appears to be in seconds, but the unit is Unix milliseconds: it means January 1970",
 				in.count)))

@@ -46,15 +46,15 @@ func TestInputIsLimitedForEachRecord(t *testing.T) {
 }
 
 func TestOnlyAFirstFieldWithASchemaMakesTheInputText(t *testing.T) {
-	for format, want := range map[string]string{`%v\n`: "1 2", `%k %v\n`: "\x002\x00"} {
+	for format, isText := range map[string]bool{`%v\n`: true, `%k %v\n`: false} {
 		f := produceFlags{format: format, schemas: produceSchemas{value: "topic"}}
 		f.produce.Topic = "orders"
 		read, err := f.reader(strings.NewReader("\xff\xfe1\x00 \x002\x00"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := read(); err != nil || string(r.Value) != want {
-			t.Errorf("%s: got %+v, %v; want the value %q", format, r, err, want)
+		if r, err := read(); isText != (err == nil) || isText && string(r.Value) != "1 2" {
+			t.Errorf("%s: got %+v, %v", format, r, err)
 		}
 	}
 }

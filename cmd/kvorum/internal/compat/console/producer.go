@@ -72,15 +72,12 @@ func (t *producerTool) run(ctx context.Context, cmd *cobra.Command) error {
 func (t *producerTool) write(ctx context.Context, cmd *cobra.Command, producer *kgo.Client, reader *lineReader) error {
 	in := lines(textfile.Lines(cmd.InOrStdin()), max(maxLineBytes, int(producer.OptValue(kgo.BrokerMaxWriteBytes).(int32))))
 	prompt := output.IsTerminal(cmd.InOrStdin()) && output.IsTerminal(t.Out)
-	for first := true; ; first = false {
+	for {
 		if prompt {
 			output.Fprintf(t.Out, ">")
 		}
 		if !in.Scan() {
 			break
-		}
-		if first && textfile.HasUTF16Mark(in.Bytes()) {
-			output.Fprintln(cmd.ErrOrStderr(), "Warning: "+textfile.UTF16Warning)
 		}
 		r, err := reader.record(in.Text())
 		if err != nil {
