@@ -8,19 +8,14 @@ import (
 	"time"
 
 	"kvorum/broker/remote/object"
+	"kvorum/internal/testkit/testtier"
 )
 
-func TestSteadyConsumersDownloadEachChunkOnce(t *testing.T) {
+func TestSteadyConsumerDownloadsEachChunkOnce(t *testing.T) {
 	t.Parallel()
+	testtier.Sequential(t)
 	sealed := object.Options{Compress: true, KeyID: "test", Keys: testKeys()}
-	for name, c := range map[string]struct {
-		consumers, partitions, chunks int
-		style                         style
-		rate                          float64
-		maxBytes, recordBytes         int
-		acquireBytes                  int
-		options                       object.Options
-	}{
+	checkDownloads(t, map[string]steadyLoad{
 		"10 partitions":            {consumers: 1, partitions: 10, chunks: 24, rate: 8},
 		"100 partitions":           {consumers: 1, partitions: 100, chunks: 6, rate: 32},
 		"1000 partitions":          {consumers: 1, partitions: 1000, chunks: 2, rate: 32},
@@ -36,12 +31,32 @@ func TestSteadyConsumersDownloadEachChunkOnce(t *testing.T) {
 		"1000 rotating":            {consumers: 1, partitions: 1000, chunks: 2, rate: 32, style: rotating},
 		"fixed order":              {consumers: 1, partitions: 100, chunks: 6, rate: 32, style: fixed},
 		"10 buffering":             {consumers: 1, partitions: 10, chunks: 24, rate: 8, style: buffering},
-		"3 consumers":              {consumers: 3, partitions: 100, chunks: 6, rate: 32},
-		"3 slow consumers":         {consumers: 3, partitions: 100, chunks: 6, rate: 4},
-		"10 consumers":             {consumers: 10, partitions: 10, chunks: 6, rate: 3},
-		"10 slow consumers":        {consumers: 10, partitions: 10, chunks: 12, rate: 0.3},
-		"40 consumers":             {consumers: 40, partitions: 1, chunks: 6, rate: 0.32},
-	} {
+	})
+}
+
+func TestSteadyConsumersDownloadEachChunkOnce(t *testing.T) {
+	t.Parallel()
+	checkDownloads(t, map[string]steadyLoad{
+		"3 consumers":       {consumers: 3, partitions: 100, chunks: 6, rate: 32},
+		"3 slow consumers":  {consumers: 3, partitions: 100, chunks: 6, rate: 4},
+		"10 consumers":      {consumers: 10, partitions: 10, chunks: 6, rate: 3},
+		"10 slow consumers": {consumers: 10, partitions: 10, chunks: 12, rate: 0.3},
+		"40 consumers":      {consumers: 40, partitions: 1, chunks: 6, rate: 0.32},
+	})
+}
+
+// steadyLoad describes consumers that read all their partitions at a constant rate.
+type steadyLoad struct {
+	consumers, partitions, chunks int
+	style                         style
+	rate                          float64
+	maxBytes, recordBytes         int
+	acquireBytes                  int
+	options                       object.Options
+}
+
+func checkDownloads(t *testing.T, loads map[string]steadyLoad) {
+	for name, c := range loads {
 		bubble(t, name, func(t *testing.T) {
 			h := startHistory(t, c.chunks, cmp.Or(c.recordBytes, smallRecordBytes), c.options)
 			var running sync.WaitGroup

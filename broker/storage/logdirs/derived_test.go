@@ -272,7 +272,10 @@ func (x *ledger) damage(path, kind string) bool {
 	return !bytes.Equal(data, before)
 }
 
-func TestDamagedFilesChangeNoResult(t *testing.T) { testDamagedFiles(t, 5) }
+func TestDamagedFilesChangeNoResult(t *testing.T) {
+	testtier.Sequential(t)
+	testDamagedFiles(t, 5)
+}
 
 func TestEveryDamagedFileChangesNoResult(t *testing.T) {
 	testtier.Soak(t)

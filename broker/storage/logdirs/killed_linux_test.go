@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs/powerloss"
 )
 
@@ -88,6 +89,7 @@ func (h *killedHost) losePower() {
 // A follower fetches from the log end offset that it finds, so the records after that offset must not return.
 func TestKilledTruncationSurvivesPowerLoss(t *testing.T) {
 	t.Parallel()
+	testtier.Sequential(t)
 	p := part("t", 0)
 	for name, truncate := range map[string]func(*storage.Log) error{
 		"inside a segment":     func(l *storage.Log) error { return l.TruncateTo(2) },
@@ -153,6 +155,7 @@ func TestKilledHoldSurvivesPowerLoss(t *testing.T) {
 // as a whole, even if it is killed itself.
 func TestKilledRecoveryOfARewrite(t *testing.T) {
 	t.Parallel()
+	testtier.Sequential(t)
 	p := part("t", 0)
 	type path func(base kafka.Offset, suffix string) string
 	write := func(name string) error { return os.WriteFile(name, []byte("output of the rewrite"), 0o644) }

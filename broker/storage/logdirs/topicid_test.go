@@ -18,6 +18,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -151,6 +152,7 @@ func checkSignatures(t *testing.T, o Options, name string) (restored int) {
 // another topic ID, become strays, are retained and restored, are moved, and are recovered after a kill and after a power loss.
 func TestRecordsKeepTheirTopicIDAfterACrash(t *testing.T) {
 	t.Parallel()
+	testtier.Sequential(t)
 	var (
 		mem              = pebblevfs.NewCrashableMem()
 		o                Options
