@@ -14,8 +14,7 @@ import (
 
 func TestBalancerPageFollowsAPlanToItsEnd(t *testing.T) {
 	t.Parallel()
-	w := watchCluster(t, 2, kvorumtest.Property("kvorum.balancer.interval.ms", "100"),
-		kvorumtest.Property("kvorum.balancer.disk.threshold.percent", "99")) // The machine's disk may be fairly full.
+	w := watchCluster(t, 2, kvorumtest.Property("kvorum.balancer.interval.ms", "100"))
 	w.console.options.AllowChanges = true
 	client, api := w.client(), &apiClient{t, w.console, w.server}
 	skewed := kmsg.CreateTopicsRequestTopic{Topic: "orders", NumPartitions: -1, ReplicationFactor: -1}

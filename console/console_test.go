@@ -55,7 +55,6 @@ func openAt(t *testing.T, brokers string) (*Console, *httptest.Server) {
 func ordersOptions() []kvorumtest.Option {
 	return []kvorumtest.Option{
 		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3}),
-		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0"), // Deleted topics are retained however full the test machine's disk is.
 	}
 }
 

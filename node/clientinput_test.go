@@ -111,8 +111,7 @@ func TestOnlyAnOperatorsMarkersAreAudited(t *testing.T) {
 func TestDeletedTopicsRequireTopicPermissions(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	at, stop := runLogged(t, combined(t, "authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true",
-		"kvorum.topic.restore.min.free.percent=0")) // The test machine's disk may be nearly full.
+	at, stop := runLogged(t, combined(t, "authorizer.class.name="+config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true"))
 	produce(ctx, t, at.Client.String(), 0, 1)
 	operator, access := kadm.NewClient(client(t, at.Client.String())), admin.Access{Brokers: []string{at.Client.String()}, Timeout: testTimeout}
 	if _, err := operator.DeleteTopic(ctx, "orders"); err != nil {

@@ -18,6 +18,7 @@ import (
 	"kvorum/admin"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	_ "kvorum/internal/testkit/testdisk" // The nodes must not depend on how full the machine's disk is.
 	"kvorum/internal/testkit/testleak"
 	"kvorum/internal/testkit/testparallel"
 	"kvorum/metadatalog/image"

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/config"
 	"kvorum/config/external"
+	_ "kvorum/internal/testkit/testdisk" // The nodes must not depend on how full the machine's disk is.
 )
 
 // Option configures a cluster. Pass options to Start, StartCluster or New.

@@ -19,7 +19,7 @@ import (
 // TestApplyTwice checks that apply creates what the files declare, and that a second apply changes nothing.
 func TestApplyTwice(t *testing.T) {
 	t.Parallel()
-	cluster := kvorumtest.StartCluster(t, 2, retainsDeleted)
+	cluster := kvorumtest.StartCluster(t, 2)
 	dir := t.TempDir()
 	at := []string{"-f", dir, "-b", cluster.Bootstrap}
 	run := func(command string, code int, want string) {

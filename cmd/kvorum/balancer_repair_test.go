@@ -17,8 +17,7 @@ import (
 // startRepairCluster starts brokers whose balancer evaluates often.
 func startRepairCluster(t *testing.T, brokers int, opts ...kvorumtest.Option) (*kvorumtest.Cluster, shell) {
 	t.Helper()
-	// The brokers share the disk of the test machine, which may be nearly full.
-	opts = append(opts, kvorumtest.Property("kvorum.balancer.interval.ms", "50"), kvorumtest.Property("kvorum.balancer.disk.threshold.percent", "99"))
+	opts = append(opts, kvorumtest.Property("kvorum.balancer.interval.ms", "50"))
 	cluster, sh := kvorumtest.StartCluster(t, brokers, opts...), newShell(t)
 	sh.done(t, "profile", "create", "test", "--brokers", cluster.Bootstrap)
 	return cluster, sh

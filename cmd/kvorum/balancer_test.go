@@ -21,9 +21,7 @@ const (
 // startBalancerCluster starts three brokers. The topic orders has six partitions of 3 MB, with replicas on brokers a and b.
 func startBalancerCluster(t *testing.T, a, b int32) (*kvorumtest.Cluster, shell) {
 	t.Helper()
-	// The brokers share the disk of the test machine, which may be nearly full.
-	return startWithOrders(t, slices.Repeat([][]int32{{a, b}, {b, a}}, 3), 30,
-		kvorumtest.Property("kvorum.balancer.interval.ms", "50"), kvorumtest.Property("kvorum.balancer.disk.threshold.percent", "99"))
+	return startWithOrders(t, slices.Repeat([][]int32{{a, b}, {b, a}}, 3), 30, kvorumtest.Property("kvorum.balancer.interval.ms", "50"))
 }
 
 // TestBalancerFromAdviceToAuto follows an operator who finds an empty broker. Each subtest continues from the state that the previous one left.

@@ -52,9 +52,6 @@ var namesUsed atomic.Int32
 // uniqueName returns a different name on each call.
 func uniqueName(prefix string) string { return fmt.Sprint(prefix, "-", namesUsed.Add(1)) }
 
-// retainsDeleted makes a broker retain deleted topics no matter how full the test machine's disk is.
-var retainsDeleted = kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")
-
 // withAuthorizer enables ACLs.
 var withAuthorizer = kvorumtest.Property("authorizer.class.name", config.StandardAuthorizer)
 

@@ -14,7 +14,7 @@ import (
 // TestIrreversibleChangesAskOnATerminal declines each prompt and checks that nothing has changed. It then accepts the prompt and checks the change.
 func TestIrreversibleChangesAskOnATerminal(t *testing.T) {
 	t.Parallel()
-	cluster := kvorumtest.StartCluster(t, 1, retainsDeleted, kvorumtest.Property("kvorum.remote.storage.url", "file://"+t.TempDir()),
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Property("kvorum.remote.storage.url", "file://"+t.TempDir()),
 		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Records: []*kgo.Record{{}, {}, {}}}))
 	broker := cluster.Bootstrap
 	for _, c := range []struct{ setup, command, question, observe string }{

@@ -12,7 +12,7 @@ import (
 // TestPartialFailureIsReportedPerItem checks that a command with several arguments reports the result for each, and exits with status 1 if any failed.
 func TestPartialFailureIsReportedPerItem(t *testing.T) {
 	t.Parallel()
-	broker := kvorumtest.Start(t, retainsDeleted)
+	broker := kvorumtest.Start(t)
 	if r := kvorum(t, "topic", "create", "old", "other", "-b", broker); r.code != exit.OK || r.stdout != "old: created\nother: created\n" {
 		t.Fatalf("create: %+v", r)
 	}

@@ -15,7 +15,6 @@ import (
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/exit"
-	"kvorum/internal/vfs"
 )
 
 // startReassignCluster starts three brokers, with 8 MB in orders-0 whose only replica is on broker 1.
@@ -81,11 +80,7 @@ func TestMove(t *testing.T) {
 	sh.done(t, "partitions", "move", "small-0=1", "small-1=1")
 	sh.awaitMetadata(t)
 	sh.awaitOutput(t, "partitions balance --dry-run --by bytes --onto 2,3", "1       3 -> 0", "7.6 MiB -> 0 B")
-	if disk, err := vfs.Default.GetDiskUsage(t.TempDir()); err == nil && disk.AvailBytes < disk.TotalBytes/5 {
-		t.Log("not planning by goals, which may reject this machine's nearly full disk")
-	} else {
-		sh.awaitOutput(t, "partitions balance --dry-run --by goals --without 1", "1       3 -> 0")
-	}
+	sh.awaitOutput(t, "partitions balance --dry-run --by goals --without 1", "1       3 -> 0")
 	want(t, sh.done(t, "partitions", "balance"), "1       3 -> 1", "2       0 -> 1", "3       0 -> 1", "2 partitions reassigned in")
 	sh.awaitMetadata(t)
 	sh.done(t, "partitions", "move", "small-0=3", "small-1=3", "--throttle", "1MB", "--no-wait")

@@ -12,6 +12,7 @@ import (
 
 	"kvorum/cmd/kvorum/internal/env"
 	"kvorum/cmd/kvorum/internal/exit"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/testkit/testterminal"
 )
 
@@ -28,7 +29,7 @@ type shell struct{ vars env.Vars }
 // bareShell has no home directory and therefore no profiles. It inherits only the variables that child processes need.
 var bareShell = shell{slices.DeleteFunc(os.Environ(), func(variable string) bool {
 	name, _, _ := strings.Cut(variable, "=")
-	return !slices.Contains([]string{"PATH", "TMPDIR", "GOCOVERDIR", "GORACE"}, name)
+	return !slices.Contains([]string{"PATH", "TMPDIR", "GOCOVERDIR", "GORACE", diskspace.SharedDiskVariable}, name)
 })}
 
 // passwordShell has the password of the users in saslClients.

@@ -25,7 +25,7 @@ func TestCommandsPrintAsRecorded(t *testing.T) {
 		t.Parallel()
 		sh := newShell(t)
 		data, files := filepath.Join(t.TempDir(), "data"), t.TempDir()
-		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)), retainsDeleted)
+		broker := kvorumtest.Start(t, kvorumtest.Property("log.dirs", filepath.ToSlash(data)))
 		in := strings.NewReplacer("BROKER", broker, "DATA", data, "FILES", files)
 		out := strings.NewReplacer(broker, "BROKER", data, "DATA", files, "FILES")
 		if r := sh.kvorum(t, "profile", "create", "story", "--brokers", broker); r.code != exit.OK {

@@ -14,7 +14,7 @@ import (
 func TestDeleteReportsWhetherTopicIsRestorable(t *testing.T) {
 	t.Parallel()
 	for want, option := range map[string]kvorumtest.Option{
-		"can be restored for 24h0m0s after deletion":     retainsDeleted,
+		"can be restored for 24h0m0s after deletion":     kvorumtest.Property("kvorum.topic.restore.min.free.percent", "20"),
 		"cannot be restored after deletion: broker ":     kvorumtest.Property("kvorum.topic.restore.window.ms", "0"),
 		"cannot be restored after deletion: the disk of": kvorumtest.Property("kvorum.topic.restore.min.free.percent", "100"),
 	} {

@@ -13,7 +13,7 @@ import (
 func TestRestoredTopicKeepsShareGroupPositions(t *testing.T) {
 	t.Parallel()
 	broker := kvorumtest.Start(t, kvorumtest.Topics(kvorumtest.Topic{Name: "jobs"}),
-		kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"), retainsDeleted,
+		kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"),
 		kvorumtest.Property("share.coordinator.state.topic.replication.factor", "1"), kvorumtest.Property("share.coordinator.state.topic.min.isr", "1"))
 	do := func(input, words string) string {
 		t.Helper()

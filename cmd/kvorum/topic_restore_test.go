@@ -12,8 +12,7 @@ import (
 // created under its name.
 func TestRestoreDeletedTopic(t *testing.T) {
 	t.Parallel()
-	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"),
-		retainsDeleted)
+	broker := kvorumtest.Start(t, kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"))
 	do := func(want string, words string) string {
 		t.Helper()
 		r := kvorum(t, append(strings.Fields(words), "-b", broker)...)

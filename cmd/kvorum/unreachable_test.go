@@ -41,8 +41,7 @@ func TestMaintenanceChoosesNoHungLeader(t *testing.T) {
 func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
 	t.Parallel()
 	c := kvorumtest.StartCluster(t, 2, kvorumtest.Property("transaction.state.log.replication.factor", "1"),
-		kvorumtest.Property("transaction.state.log.min.isr", "1"), kvorumtest.Property("transaction.state.log.num.partitions", "2"),
-		kvorumtest.Property("kvorum.topic.restore.min.free.percent", "0")) // The result must not depend on the free space of this machine.
+		kvorumtest.Property("transaction.state.log.min.isr", "1"), kvorumtest.Property("transaction.state.log.num.partitions", "2"))
 	for _, id := range []string{"tx0", "tx1"} { // one for each coordinator
 		client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap), kgo.TransactionalID(id))
 		if err != nil {

@@ -15,21 +15,25 @@ func Measure(path string) (Usage, error) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return Usage{}, fmt.Errorf("measure disk usage of %s: %w", path, err)
 	}
-	size := int64(s.Bsize) //nolint:unconvert // its type differs between systems
-	return Usage{          //nolint:unconvert // as above
+	size := int64(s.Bsize)       //nolint:unconvert // its type differs between systems
+	return Reported(path, Usage{ //nolint:unconvert // as above
 		Free: int64(s.Bavail) * size, Total: int64(s.Blocks) * size, FreeFiles: int64(s.Ffree), Files: int64(s.Files),
-	}, nil
+	}), nil
 }
 
 // same reports whether two directories are on the same file system and under the same quota.
 func same(a, b string) bool {
-	var x, y unix.Stat_t
-	if unix.Stat(a, &x) != nil || unix.Stat(b, &y) != nil || x.Dev != y.Dev {
+	if !sameDevice(a, b) {
 		return false
 	}
 	one, err := Measure(a)
 	other, otherErr := Measure(b)
 	return err == nil && otherErr == nil && one.Total == other.Total
+}
+
+func sameDevice(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
 // allocated returns how many bytes a file actually occupies on disk.

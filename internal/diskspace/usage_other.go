@@ -9,4 +9,6 @@ func Measure(string) (Usage, error) { return Usage{}, nil }
 
 func same(a, b string) bool { return a == b }
 
+func sameDevice(string, string) bool { return false }
+
 func allocated(*os.File) (int64, error) { return 0, nil }

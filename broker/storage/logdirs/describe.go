@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
 
@@ -52,7 +53,8 @@ func (d *Dirs) DescribeOnly(wanted func(kafka.TopicPartition) bool) []DirectoryS
 			last := dir.disk.Status()
 			state.TotalBytes, state.UsableBytes = last.Total, last.Free
 		} else if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
-			state.TotalBytes, state.UsableBytes = int64(usage.TotalBytes), int64(usage.AvailBytes)
+			u := diskspace.Reported(dir.Path, diskspace.Usage{Total: int64(usage.TotalBytes), Free: int64(usage.AvailBytes)})
+			state.TotalBytes, state.UsableBytes = u.Total, u.Free
 			if !dir.hasInodes() {
 				state.UsableBytes = 0 // The protocol has no field for inodes.
 			}

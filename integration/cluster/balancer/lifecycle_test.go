@@ -27,7 +27,6 @@ func TestBalancerUnderLoad(t *testing.T) {
 	b := formatTestbed(t)
 	b.start()
 	b.setInterval(100 * time.Millisecond)
-	b.configure("disk.threshold.percent=99") // The brokers share the machine's disk, which may be fuller than the default allows.
 	w := b.createWorkload("events", 30, partitionBytes)
 	w.run(100, 100, 1)
 	for _, step := range []struct {

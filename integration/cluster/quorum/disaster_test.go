@@ -44,15 +44,6 @@ func newDisaster(t *testing.T, format func(context.Context, testing.TB, string, 
 	return &disaster{Deployment: format(ctx, t, cluster.Binary(t), nil), t: t, ctx: ctx}
 }
 
-// startRetainingDeleted starts the cluster with brokers that retain deleted topics however full the test machine's disk is.
-func (d *disaster) startRetainingDeleted() {
-	d.t.Helper()
-	for _, n := range d.Brokers {
-		n.AddProperties(d.t, map[string]string{"kvorum.topic.restore.min.free.percent": "0"})
-	}
-	d.Start(d.ctx)
-}
-
 func (d *disaster) produce() {
 	d.t.Helper()
 	d.Must(d.ctx, fmt.Sprintf(`seq %d %d | kvorum topic produce %s -f '%%k\n'`, d.records+1, d.records+300, cluster.Topic))

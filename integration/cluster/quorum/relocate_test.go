@@ -32,7 +32,7 @@ func (d *disaster) wantContinued(topic string, partition int) {
 // TestRecoveryFindsPartitionsThatMovedAfterTheBackup moves partitions to other brokers, one of which the backup does not know, and adds partitions.
 func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
 	d := formatDisaster(t)
-	d.startRetainingDeleted()
+	d.Start(d.ctx)
 	d.Must(d.ctx, "kvorum topic create single far pair --partitions 1 --replicas 1 -c min.insync.replicas=1 && kvorum topic create grown deleted --partitions 1")
 	d.move("single", "2")
 	d.move("far", "1")
@@ -75,7 +75,7 @@ func TestRecoveryFindsPartitionsThatMovedAfterTheBackup(t *testing.T) {
 func TestRecoveryFromAnOlderCopyKeepsLaterAssignments(t *testing.T) {
 	d := formatSeparateDisaster(t)
 	ctx := d.ctx
-	d.startRetainingDeleted()
+	d.Start(d.ctx)
 	d.Must(ctx, "kvorum topic create moved grown deleted --partitions 1 --replicas 2")
 	d.move("moved", "4,5")
 	d.Must(ctx, "kvorum quorum backup backup")

@@ -49,7 +49,7 @@ func (d *disaster) wantFailure(line, want string) {
 // TestReturningBrokerRemovesObsoleteLogs deletes, purges, reassigns and trims topics while broker 3 is down.
 func TestReturningBrokerRemovesObsoleteLogs(t *testing.T) {
 	d := formatDisaster(t)
-	d.startRetainingDeleted()
+	d.Start(d.ctx)
 	d.Must(d.ctx, "kvorum topic create purged late moved alone --partitions 1 -c min.insync.replicas=1 && kvorum partitions move moved-0=3,1 alone-0=3")
 	d.Await(d.ctx, "kvorum partitions list alone moved -o json | tr -d ' \\n'", `"replicas":[3]`)
 	d.Await(d.ctx, "kvorum partitions list moved -o json | tr -d ' \\n'", `"replicas":[3,1]`)

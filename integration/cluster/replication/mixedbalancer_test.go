@@ -44,8 +44,7 @@ func balanceOntoApache(ctx context.Context, t *testing.T, apache *peer.Node, our
 	check(err)
 	defer c.Close()
 	configure := func(configs map[string]string) { check(c.AlterBrokerConfigs(ctx, -1, configs, nil, false)) }
-	// The brokers share the machine's disk, which may be fuller than the default threshold allows.
-	configure(map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "100", "kvorum.balancer.disk.threshold.percent": "99"})
+	configure(map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "100"})
 	cluster.Eventually(ctx, t, "the Apache Kafka broker to have its share", func(ctx context.Context) error {
 		s, err := balancing.New(c).Status(ctx, 0)
 		if err != nil {

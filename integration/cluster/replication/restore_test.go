@@ -34,7 +34,7 @@ func TestDeletedTopicIsRestored(t *testing.T) {
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
 	brokers := q.StartKvorumBrokers(ctx, t, 3, map[string]string{
-		"kvorum.topic.restore.window.ms": "3600000", "kvorum.topic.restore.min.free.percent": "0",
+		"kvorum.topic.restore.window.ms": "3600000",
 	})
 	seeds, dirs := cluster.Bootstrap(brokers), cluster.DataDirs(brokers...)
 	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -108,7 +108,7 @@ func TestRestoreResumesAReassignment(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	q := cluster.StartKvorum(ctx, t, cluster.Options{Size: 1})
-	brokers := q.StartKvorumBrokers(ctx, t, 2, map[string]string{"kvorum.topic.restore.window.ms": "3600000", "kvorum.topic.restore.min.free.percent": "0"})
+	brokers := q.StartKvorumBrokers(ctx, t, 2, map[string]string{"kvorum.topic.restore.window.ms": "3600000"})
 	seeds, target := cluster.Bootstrap(brokers)[:1], brokers[1]
 	target.Stop(t)
 	client := newClient(t, kgo.SeedBrokers(seeds...), kgo.RecordPartitioner(kgo.ManualPartitioner()))

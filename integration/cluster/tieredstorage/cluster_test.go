@@ -129,7 +129,7 @@ func (f *fixture) hide(path string) (restore func()) {
 func TestStories(t *testing.T) {
 	t.Parallel()
 	f := format(t, 3, map[string]string{
-		"replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector", "kvorum.topic.restore.min.free.percent": "0",
+		"replica.selector.class":               "org.apache.kafka.common.replica.RackAwareReplicaSelector",
 		"transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1", "log.cleaner.backoff.ms": "100",
 	})
 	for _, b := range f.brokers {

@@ -38,7 +38,6 @@ type fixture struct {
 // economical holds the configs that differ from the README. They shorten the waits for compaction and the restarts.
 var economical = map[string]string{
 	"log.cleaner.backoff.ms": "300", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
-	"kvorum.topic.restore.min.free.percent": "0", // Deleted topics must be retained however full the machine's disk is.
 }
 
 // start starts the reference cluster with additional properties.

@@ -10,6 +10,7 @@ import (
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/process"
+	_ "kvorum/internal/testkit/testdisk" // The nodes must not depend on how full the machine's disk is.
 )
 
 // Server is the process of a kvorum or Apache Kafka node.

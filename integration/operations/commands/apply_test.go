@@ -3,7 +3,6 @@ package commands
 import (
 	"context"
 	"errors"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -57,9 +56,7 @@ func TestApplyTwice(t *testing.T) {
 	t.Parallel()
 	properties := map[string]string{"authorizer.class.name": config.StandardAuthorizer, "super.users": "User:ANONYMOUS"}
 	t.Run("kvorum", func(t *testing.T) {
-		retaining := maps.Clone(properties)
-		retaining["kvorum.topic.restore.min.free.percent"] = "0" // The test machine's disk may be nearly full.
-		applyTwice(t, cluster.FormatSingleKvorum(t.Context(), t, retaining), "it can be restored for 24h")
+		applyTwice(t, cluster.FormatSingleKvorum(t.Context(), t, properties), "it can be restored for 24h")
 	})
 	t.Run("Apache", func(t *testing.T) {
 		kit := peer.Require(t, peer.V44)

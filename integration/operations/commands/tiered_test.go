@@ -29,7 +29,6 @@ func TestTieredStorageCommands(t *testing.T) {
 	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{
 		"kvorum.remote.storage.url": "file://" + root, "remote.log.manager.task.interval.ms": "100",
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "2",
-		"kvorum.topic.restore.min.free.percent":                "0", // The test machine's disk may be nearly full.
 	})
 	node.StartReady(ctx, t)
 	o := &operator{T: t, binary: cluster.Binary(t), brokers: node.Bootstrap}

@@ -51,7 +51,6 @@ func openShop(t testing.TB, more ...string) *shop {
 			fmt.Sprintf("broker.rack=berlin-%c", 'a'+i), "listener.name.clients.sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512,OAUTHBEARER",
 			"sasl.oauthbearer.jwks.endpoint.url=" + s.provider.Keys, "sasl.oauthbearer.expected.issuer=" + s.provider.URL,
 			"sasl.oauthbearer.expected.audience=" + testoauth.Audience,
-			"kvorum.topic.restore.min.free.percent=0", // The test machine's disk may be nearly full.
 		}, "\n"))
 		if i < len(more) {
 			addLine(t, n.PropertiesFile(), more[i])

@@ -17,9 +17,7 @@ import (
 func TestBackgroundLimitFollowsProducersAndItsConfig(t *testing.T) {
 	t.Parallel()
 	ctx, address := t.Context(), loopback.Address(t)
-	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{
-		"kvorum.metrics.listener": address, "kvorum.balancer.disk.threshold.percent": "99", // The machine's disk may be fairly full.
-	})
+	node := cluster.FormatSingleKvorum(ctx, t, map[string]string{"kvorum.metrics.listener": address})
 	node.StartReady(ctx, t)
 	clients := cluster.Connect(t, []string{node.Bootstrap})
 	producer := clients.NewClient()
