@@ -11,8 +11,11 @@ import (
 
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/protocol/mirror"
 )
+
+func TestMain(m *testing.M) { testleak.Main(m) }
 
 func TestGroupLimitCountsOnlySelectedGroups(t *testing.T) {
 	listed := []kmsg.ListGroupsResponseGroup{{Group: "excluded"}}

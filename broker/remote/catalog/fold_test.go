@@ -13,11 +13,14 @@ import (
 	"kvorum/broker/metadata"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/kafka"
+	"kvorum/internal/testkit/testleak"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 )
+
+func TestMain(m *testing.M) { testleak.Main(m) }
 
 // offline returns catalogs that have shards but do not run.
 func offline(t testing.TB, dir string, partitions int32) *Catalogs {
