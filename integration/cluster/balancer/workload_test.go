@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/history"
 )
 
@@ -121,15 +122,11 @@ func (w *workload) verify() {
 		ends, err = w.b.admin.ListEndOffsets(ctx, w.topic)
 		return errors.Join(err, ends.Error())
 	})
-	total := 0
-	ends.Each(func(end kadm.ListedOffset) { total += int(end.Offset) })
 	ctx, cancel := context.WithTimeout(w.b.t.Context(), waitTimeout)
 	defer cancel()
-	consumer, stored := w.b.NewClient(kgo.ConsumeTopics(w.topic), kgo.FetchMaxWait(100*time.Millisecond)), map[history.Position]string{}
-	for len(stored) < total && ctx.Err() == nil {
-		consumer.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
-			stored[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-		})
+	stored, err := cluster.ReadRecords(ctx, w.b.NewClient(kgo.ConsumeTopics(w.topic), kgo.FetchMaxWait(100*time.Millisecond)), ends[w.topic])
+	if err != nil {
+		w.b.t.Fatal(err)
 	}
 	if violations := w.history.CheckRecords(stored); len(violations) > 0 || len(stored) != w.sent {
 		w.b.t.Errorf("%s has %d of %d records and %d violations: %q", w.topic, len(stored), w.sent, len(violations), violations[:min(len(violations), 5)])

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,8 +167,9 @@ func (l *load) verify() (forks map[int32]int64) {
 			offsets, err = l.Admin().FetchOffsets(ctx, groupName(group))
 			return errors.Join(err, offsets.Error())
 		})
-		if got, _ := offsets.Lookup(cluster.Topic, 0); got.At < l.committed[group].Load() {
-			l.t.Errorf("lost-commit: %s is at offset %d, but a disk held the acknowledged offset %d", groupName(group), got.At, l.committed[group].Load())
+		got, _ := offsets.Lookup(cluster.Topic, 0)
+		if err := history.CheckCommit(got.At, l.committed[group].Load(), math.MaxInt64); err != nil { // A disk can hold a commit that was in flight.
+			l.t.Errorf("%s: %s: %v", history.LostCommit, groupName(group), err)
 		}
 	}
 	if l.t.Failed() {
@@ -186,19 +188,7 @@ func (l *load) readAll(ctx context.Context) (map[history.Position]string, error)
 	}
 	client := l.NewClient(kgo.ConsumeTopics(cluster.Topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
-	records := map[history.Position]string{}
-	for partition, end := range ends[cluster.Topic] {
-		for end.Offset > 0 && records[history.Position{Partition: partition, Offset: end.Offset - 1}] == "" {
-			fetches := client.PollFetches(ctx)
-			if err := fetches.Err(); err != nil {
-				return nil, fmt.Errorf("read partition %d up to offset %d: %w", partition, end.Offset, err)
-			}
-			fetches.EachRecord(func(r *kgo.Record) {
-				records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-			})
-		}
-	}
-	return records, nil
+	return cluster.ReadRecords(ctx, client, ends[cluster.Topic])
 }
 
 // verifyWritable checks that a new producer can write to every partition, that every group can

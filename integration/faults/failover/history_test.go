@@ -53,10 +53,7 @@ func (b *testbed) stopLoad() {
 
 // copied returns the committed records and offsets of the copiers.
 func (b *testbed) copied(ctx context.Context, r *router) history.Copied {
-	o := history.Copied{Committed: map[history.Position]history.Copy{}, Offsets: map[int32]int64{}}
-	for at, value := range b.readCommitted(ctx, copiesTopic) {
-		o.Committed[at], _ = history.ParseCopy(value) // The history reports an unparsable record as never sent.
-	}
+	o := history.Copied{Committed: b.readCommitted(ctx, copiesTopic), Offsets: map[int32]int64{}}
 	for _, c := range b.load.copiers {
 		offset, err := r.fetchOffset(ctx, c.group)
 		if err != nil {
@@ -72,27 +69,16 @@ func (b *testbed) copied(ctx context.Context, r *router) history.Copied {
 
 // readCommitted reads a topic up to its end offsets. A hanging transaction makes it time out.
 func (b *testbed) readCommitted(ctx context.Context, topic string) map[history.Position]string {
-	ends, values := map[int32]int64{}, map[history.Position]string{}
-	b.await("the end offsets are available", func(ctx context.Context, client *kgo.Client) error {
-		listed, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
-		listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
-		return errors.Join(err, listed.Error())
+	var ends kadm.ListedOffsets
+	b.await("the end offsets are available", func(ctx context.Context, client *kgo.Client) (err error) {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, topic)
+		return errors.Join(err, ends.Error())
 	})
 	client := b.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond), kgo.MetadataMinAge(100*time.Millisecond))
-	for len(ends) > 0 {
-		fetches := client.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			b.t.Fatalf("read %s up to the end offsets %v: %v", topic, ends, err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			if !r.Attrs.IsControl() {
-				values[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-			}
-			if r.Offset+1 >= ends[r.Partition] {
-				delete(ends, r.Partition)
-			}
-		})
+	values, err := cluster.ReadRecords(ctx, client, ends[topic])
+	if err != nil {
+		b.t.Fatal(err)
 	}
 	return values
 }

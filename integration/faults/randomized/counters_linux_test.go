@@ -67,8 +67,8 @@ func (c *counters) checkCommits() {
 		got, err = c.committedOffset(ctx, nodeGroup, recordsTopic)
 		return err
 	})
-	if got < c.acknowledgedCommits || got > c.sentCommits {
-		c.t.Errorf("lost-commit: the committed offset is %d, want %d to %d", got, c.acknowledgedCommits, c.sentCommits)
+	if err := history.CheckCommit(got, c.acknowledgedCommits, c.sentCommits); err != nil {
+		c.t.Errorf("%s: %v", history.LostCommit, err)
 	}
 }
 

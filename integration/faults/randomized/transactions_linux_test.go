@@ -62,9 +62,8 @@ func (c *counters) checkCopies(offset int64) {
 }
 
 // committed returns the copies that a read_committed consumer gets.
-func (c *counters) committed() map[history.Position]history.Copy {
+func (c *counters) committed() map[history.Position]string {
 	c.t.Helper()
-	all := map[history.Position]history.Copy{}
 	ctx, cancel := context.WithTimeout(c.ctx, recoveryTimeout)
 	defer cancel()
 	ends, err := c.admin.ListCommittedOffsets(ctx, copiesTopic)
@@ -73,21 +72,9 @@ func (c *counters) committed() map[history.Position]history.Copy {
 	}
 	client := c.client(kgo.ConsumeTopics(copiesTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	defer client.Close()
-	left := map[int32]bool{}
-	ends.Each(func(o kadm.ListedOffset) { left[o.Partition] = o.Offset > 0 })
-	for left[0] || left[1] || left[2] {
-		fetches := client.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			c.t.Fatalf("read the copies, after %d records: %v", len(all), err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			if !r.Attrs.IsControl() {
-				is, _ := history.ParseCopy(string(r.Value)) // The history reports an unparsable record as never sent.
-				all[history.Position{Partition: r.Partition, Offset: r.Offset}] = is
-			}
-			end, _ := ends.Lookup(r.Topic, r.Partition)
-			left[r.Partition] = r.Offset+1 < end.Offset
-		})
+	all, err := cluster.ReadRecords(ctx, client, ends[copiesTopic])
+	if err != nil {
+		c.t.Fatal(err)
 	}
 	return all
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -107,25 +106,13 @@ func (w *wideTopic) check() {
 	if err != nil {
 		w.t.Fatalf("list the end offsets of %s: %v\n%s", wideTopicName, err, w.report())
 	}
-	missing := map[int32]int64{}
-	ends.Each(func(o kadm.ListedOffset) { missing[o.Partition] = o.Offset })
-	maps.DeleteFunc(missing, func(_ int32, end int64) bool { return end == 0 })
 	client := w.client(kgo.ConsumeTopics(wideTopicName), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(w.ctx, recoveryTimeout)
 	defer cancel()
-	records := map[history.Position]string{}
-	for len(missing) > 0 {
-		fetches := client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			w.t.Fatalf("read %s up to the offsets %v: %v\n%s", wideTopicName, missing, err, w.report())
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-			if r.Offset+1 >= missing[r.Partition] {
-				delete(missing, r.Partition)
-			}
-		})
+	records, err := cluster.ReadRecords(ctx, client, ends[wideTopicName])
+	if err != nil {
+		w.t.Fatalf("%v\n%s", err, w.report())
 	}
 	if violations := w.history.CheckRecords(records); len(violations) > 0 {
 		w.t.Fatalf("%d violations in %s, starting with:\n%s\n%s", len(violations), wideTopicName, strings.Join(violations[:min(len(violations), 20)], "\n"),

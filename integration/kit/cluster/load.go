@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -128,7 +129,7 @@ func (l *Load) Check(ctx context.Context, t testing.TB, brokers []string, lag ti
 
 // Observe reads one broker's list of topics, and all records of LoadTopic.
 func Observe(ctx context.Context, broker string) (history.Observed, error) {
-	o := history.Observed{Topics: map[string]kafka.TopicID{}, Records: map[history.Position]string{}}
+	o := history.Observed{Topics: map[string]kafka.TopicID{}}
 	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(broker), kgo.ConsumeTopics(LoadTopic)}, peer.ClientOptions(ctx)...)...)
 	if err != nil {
 		return o, err
@@ -146,17 +147,33 @@ func Observe(ctx context.Context, broker string) (history.Observed, error) {
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return o, err
 	}
-	missing := 0
+	o.Records, err = ReadRecords(ctx, client, ends[LoadTopic])
+	missing := -len(o.Records)
 	ends.Each(func(e kadm.ListedOffset) { missing += int(e.Offset) })
-	for missing > 0 {
+	if err == nil && missing > 0 {
+		err = fmt.Errorf("%d offsets of %s have no record", missing, LoadTopic)
+	}
+	return o, err
+}
+
+// ReadRecords polls a consumer of one topic up to the given end offsets, and returns the values. If the topic has transactions, the client needs
+// kgo.KeepControlRecords to reach its end.
+func ReadRecords(ctx context.Context, client *kgo.Client, ends map[int32]kadm.ListedOffset) (map[history.Position]string, error) {
+	values, pending := map[history.Position]string{}, maps.Clone(ends)
+	maps.DeleteFunc(pending, func(_ int32, end kadm.ListedOffset) bool { return end.Offset == 0 })
+	for len(pending) > 0 {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return o, fmt.Errorf("read back the records, %d remaining: %w", missing, err)
+			return nil, fmt.Errorf("read up to the end offsets %v, after %d records: %w", pending, len(values), err)
 		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			o.Records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-			missing--
-		})
+		for r := range fetches.RecordsAll() {
+			if !r.Attrs.IsControl() {
+				values[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
+			}
+			if r.Offset+1 >= ends[r.Partition].Offset {
+				delete(pending, r.Partition)
+			}
+		}
 	}
-	return o, nil
+	return values, nil
 }

@@ -1,6 +1,9 @@
 package history
 
-import "maps"
+import (
+	"maps"
+	"slices"
+)
 
 // Crash records that all nodes have stopped, and which records the surviving disks hold. The history then no longer requires a record that was sent
 // before the crash and that no disk holds at its acknowledged position. Call it once, before any node restarts.
@@ -18,6 +21,18 @@ func (h *History) required(value string, at Position) bool {
 		}
 	}
 	return !h.sentBeforeCrash[value]
+}
+
+// surviving returns the acknowledgments that a cluster with the given records has to honor. A fork excuses those on the losing branch.
+func (h *History) surviving(have map[Position]string) map[Position][]string {
+	acked, forks := map[Position][]string{}, h.forks(have)
+	for at, values := range h.acked {
+		fork, forked := forks[at.Partition]
+		acked[at] = slices.DeleteFunc(slices.Clone(values), func(value string) bool {
+			return !h.required(value, at) || forked && at.Offset >= fork && h.sentBeforeCrash[value]
+		})
+	}
+	return acked
 }
 
 // Required returns the number of acknowledged records that have to be readable.

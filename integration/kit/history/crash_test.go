@@ -23,13 +23,13 @@ func TestCrashRequiresWhatSurvivingDisksHold(t *testing.T) {
 		forks      int
 	}{
 		{name: "no disk holds the tail", disk: log{"a"}, have: log{"a"}},
-		{name: "a held record is missing", disk: log{"a", "b"}, have: log{"a"}, want: []string{"lost-write: b"}},
+		{name: "a held record is missing", disk: log{"a", "b"}, have: log{"a"}, want: []string{"lacks b "}},
 		{name: "a lost tail is overwritten", disk: log{"a"}, have: log{"a", "x"}, after: map[string]int64{"x": 1}},
-		{name: "a later record is missing", disk: log{"a"}, have: log{"a"}, after: map[string]int64{"x": 1}, want: []string{"lost-write: x"}},
+		{name: "a later record is missing", disk: log{"a"}, have: log{"a"}, after: map[string]int64{"x": 1}, want: []string{"lacks x "}},
 		{name: "the history forks", disk: log{"a", "b", "c"}, have: log{"a", "x"}, after: map[string]int64{"x": 1}, forks: 1},
 		{name: "a loss precedes the fork", disk: log{"a", "b"}, have: log{"y", "x"}, after: map[string]int64{"x": 1}, forks: 1,
-			want: []string{"inconsistent-offsets: a"}},
-		{name: "an unacknowledged record is not a fork", disk: log{"a", "b"}, have: log{"a", "y"}, want: []string{"inconsistent-offsets: b"}},
+			want: []string{"in the place of a "}},
+		{name: "an unacknowledged record is not a fork", disk: log{"a", "b"}, have: log{"a", "y"}, want: []string{"in the place of b "}},
 	} {
 		h := New()
 		for at, value := range positions(log{"a", "b", "c"}) {
@@ -42,7 +42,7 @@ func TestCrashRequiresWhatSurvivingDisksHold(t *testing.T) {
 			h.Sent(value)
 			h.Acked(value, Position{0, offset})
 		}
-		if got := h.CheckRecords(positions(c.have)); !slices.EqualFunc(got, c.want, strings.HasPrefix) {
+		if got := h.CheckRecords(positions(c.have)); !slices.EqualFunc(got, c.want, strings.Contains) {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 		if got := h.Forks(positions(c.have)); len(got) != c.forks {

@@ -1,11 +1,9 @@
 package history
 
 import (
-	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 )
 
@@ -72,47 +70,13 @@ func (h *Group) Check(committed, ends map[int32]int64) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	out := slices.Clone(h.violations)
-	for partition, next := range h.committed {
-		if got := committed[partition]; got < next {
-			out = append(out, fmt.Sprintf("lost-commit: commit of offset %d for partition %d was acknowledged, but the committed offset is %d", next, partition, got))
-		}
-	}
-	for partition, next := range committed {
-		if next > ends[partition] {
-			out = append(out, fmt.Sprintf("commit-beyond-end: committed offset %d of partition %d exceeds the end offset %d", next, partition,
-				ends[partition]))
+	partitions := maps.Clone(h.committed)
+	maps.Copy(partitions, committed)
+	for partition := range partitions {
+		if err := CheckCommit(max(committed[partition], 0), h.committed[partition], ends[partition]); err != nil {
+			out = append(out, fmt.Sprintf("%s: partition %d: %v", LostCommit, partition, err))
 		}
 	}
 	slices.Sort(out)
-	return out
-}
-
-// checkOrder returns a violation for each record that is out of order for its sender and partition. Values have the form sender-number.
-func checkOrder(have map[Position]string) []string {
-	places := make([]Position, 0, len(have))
-	for at := range have {
-		places = append(places, at)
-	}
-	slices.SortFunc(places, func(a, b Position) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
-	})
-	type stream struct {
-		sender    string
-		partition int32
-	}
-	var out []string
-	last := map[stream]int{}
-	for _, at := range places {
-		cut := strings.LastIndexByte(have[at], '-')
-		number, err := strconv.Atoi(have[at][cut+1:])
-		if cut < 0 || err != nil {
-			continue // an unsent value, which is reported separately
-		}
-		s := stream{have[at][:cut], at.Partition}
-		if before, seen := last[s]; seen && number < before {
-			out = append(out, fmt.Sprintf("nonmonotonic-send: %s is at %v, after %s-%d", have[at], at, s.sender, before))
-		}
-		last[s] = number
-	}
 	return out
 }

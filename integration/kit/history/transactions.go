@@ -1,10 +1,10 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 )
 
@@ -19,14 +19,6 @@ type Copy struct {
 // String returns the record value.
 func (c Copy) String() string {
 	return fmt.Sprintf("%s %d %d %d", c.Transaction, c.Of.Partition, c.Of.Offset, c.Part)
-}
-
-// ParseCopy parses a record value.
-func ParseCopy(value string) (c Copy, err error) {
-	if _, err = fmt.Sscanf(value, "%s %d %d %d", &c.Transaction, &c.Of.Partition, &c.Of.Offset, &c.Part); err != nil {
-		return Copy{}, fmt.Errorf("invalid copy record %q: %w", value, err)
-	}
-	return c, nil
 }
 
 // Transactions is the history of a transactional copy workload. Each copier consumes records, produces several copies of each in one transaction, and
@@ -71,89 +63,42 @@ func (h *Transactions) Counts() (committed, copies int) {
 
 // Copied is the final state of a cluster after a copy workload.
 type Copied struct {
-	// Committed holds the committed copies.
-	Committed map[Position]Copy
+	// Committed holds the values that a read_committed consumer receives.
+	Committed map[Position]string
 	// Read lists the input records. Offsets holds the committed offsets of the copiers' group.
 	Read    []Position
 	Offsets map[int32]int64
 }
 
-// Check compares the history with the final state of a cluster and returns the violations, sorted. Violations use the names from Jepsen's checkers if
-// they have an equivalent.
+// Check compares the history with the final state of a cluster and returns the violations, sorted.
 func (h *Transactions) Check(o Copied) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	out := slices.Concat(h.checkAtomic(o), h.checkOnce(o), checkOrder(streams(o.Committed)))
-	slices.Sort(out)
-	return out
-}
-
-// checkAtomic finds transactions with missing or unexpected committed records.
-func (h *Transactions) checkAtomic(o Copied) (out []string) {
-	committedCount := map[string]int{}
-	present := map[Copy]bool{}
-	for at, c := range o.Committed {
-		if !h.sent[c] {
-			out = append(out, fmt.Sprintf("unsent: %v is at %v but was never sent", c, at))
-		}
-		if present[c] {
-			out = append(out, fmt.Sprintf("duplicate: %v appears more than once", c))
-			continue
-		}
-		present[c] = true
-		committedCount[c.Transaction]++
-	}
-	all := map[string]int{}
+	r, transactions := newReplay(), map[string]*Transaction{}
+	var sent []numbered
+	copies := map[int32]map[CopiedRange]bool{} // by input partition
 	for c := range h.sent {
-		all[c.Transaction]++
-	}
-	for name, n := range committedCount {
-		switch {
-		case h.outcomes[name] == NotRequested:
-			out = append(out, fmt.Sprintf("aborted-write: %d records of %s are committed, but the transaction is open or aborted", n, name))
-		case n < all[name]:
-			out = append(out, fmt.Sprintf("partial-transaction: %d of the %d records of %s are committed", n, all[name], name))
+		t := cmp.Or(transactions[c.Transaction], r.model.Begin())
+		transactions[c.Transaction], t.outcome = t, [...]outcome{NotRequested: open, Maybe: undecided, Acknowledged: committed}[h.outcomes[c.Transaction]]
+		// Each output partition must preserve the order of an input partition.
+		sent = append(sent, numbered{c.String(), fmt.Sprint(c.Of.Partition, "/", c.Part), c.Of.Offset, t})
+		if copies[c.Of.Partition] == nil {
+			copies[c.Of.Partition] = map[CopiedRange]bool{}
 		}
+		copies[c.Of.Partition][CopiedRange{Transaction: t, First: Offset(c.Of.Offset), End: Offset(c.Of.Offset + 1)}] = true
 	}
-	for name, o := range h.outcomes {
-		if o == Acknowledged && committedCount[name] == 0 && all[name] > 0 {
-			out = append(out, fmt.Sprintf("lost-transaction: %s was acknowledged as committed, but all of its %d records are missing", name, all[name]))
-		}
-	}
-	return out
-}
-
-// checkOnce finds input records that were copied twice, or whose copies are inconsistent with the group's committed offsets.
-func (h *Transactions) checkOnce(o Copied) (out []string) {
-	by := map[Position]map[string]bool{}
-	for _, c := range o.Committed {
-		if by[c.Of] == nil {
-			by[c.Of] = map[string]bool{}
-		}
-		by[c.Of][c.Transaction] = true
-	}
+	r.audit(sent, nil, o.Committed)
+	input, partitions := r.topic("input"), map[int32]*Partition{}
 	for _, at := range o.Read {
-		passed, names := at.Offset < o.Offsets[at.Partition], slices.Sorted(maps.Keys(by[at]))
-		switch {
-		case len(names) > 1:
-			out = append(out, fmt.Sprintf("copied-twice: the record at %v was copied by %s", at, strings.Join(names, " and ")))
-		case passed && len(names) == 0:
-			out = append(out, fmt.Sprintf("offset-without-output: the committed offset is %d, but the record at %v has no copy",
-				o.Offsets[at.Partition], at))
-		case !passed && len(names) == 1:
-			out = append(out, fmt.Sprintf("output-without-offset: %s copied the record at %v, but the committed offset is %d", names[0], at,
-				o.Offsets[at.Partition]))
-		}
+		p := input(at.Partition)
+		p.Acknowledged(p.Sending(Record{Key: "the copy of an input record", Timestamp: untimed}, &Producer{}, nil), Offset(at.Offset))
+		partitions[at.Partition] = p
 	}
-	return out
-}
-
-// streams converts copies to the sender-number form that checkOrder expects. The sender is the input partition and part, and the number is the input
-// offset. Each output partition must preserve that order.
-func streams(committed map[Position]Copy) map[Position]string {
-	named := map[Position]string{}
-	for at, c := range committed {
-		named[at] = fmt.Sprintf("%d/%d-%d", c.Of.Partition, c.Part, c.Of.Offset)
+	for index, p := range partitions {
+		ranges := slices.SortedFunc(maps.Keys(copies[index]), func(a, b CopiedRange) int { return cmp.Compare(a.First, b.First) })
+		// The group's offset is where the next transaction would start.
+		next := Offset(max(o.Offsets[index], 0))
+		p.AuditCopies(append(ranges, CopiedRange{Transaction: &Transaction{outcome: committed}, First: next, End: next}), untimed)
 	}
-	return named
+	return slices.Sorted(slices.Values(r.violations))
 }

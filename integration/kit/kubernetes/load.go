@@ -212,20 +212,7 @@ func (l *Load) read(ctx context.Context) (map[history.Position]string, error) {
 	if err = errors.Join(err, ends.Error()); err != nil {
 		return nil, err
 	}
-	records, pending := map[history.Position]string{}, ends[LoadTopic]
-	for len(pending) > 0 {
-		fetches := client.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			return nil, fmt.Errorf("%d partitions are not read to the end: %w", len(pending), err)
-		}
-		for r := range fetches.RecordsAll() {
-			records[history.Position{Partition: r.Partition, Offset: r.Offset}] = string(r.Value)
-			if r.Offset+1 >= pending[r.Partition].Offset {
-				delete(pending, r.Partition)
-			}
-		}
-	}
-	return records, nil
+	return cluster.ReadRecords(ctx, client, ends[LoadTopic])
 }
 
 // responseLog counts the error codes in Produce responses. franz-go reports an error that it retries only in its debug log, as in

@@ -69,5 +69,5 @@ func TestLoadFindsLostRecords(t *testing.T) {
 		t.Fatal(err, deleted.Error())
 	}
 	load.Verify()
-	reported.expect("lost-write: partition2-0 ")
+	reported.expect("lacks partition2-0 ")
 }

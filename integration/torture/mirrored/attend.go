@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"kvorum/admin/mirrors"
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 	"kvorum/protocol/mirror"
 )
@@ -43,8 +43,8 @@ func (p *Pair) attend(ctx context.Context) error {
 	if slices.ContainsFunc(m.Source, func(address string) bool { return !slices.Contains(p.Primary.Bootstrap(), address) }) {
 		p.Standby.Run(ctx, "mirror update dr %s", sourceFlags(p.Primary)) // A node of the source has been replaced.
 	}
-	lag := p.eachPartition(m, func(partition *model.Partition, s mirrors.Partition) error {
-		if end := partition.EndAt(due); model.Offset(s.HighWatermark) < end {
+	lag := p.eachPartition(m, func(partition *history.Partition, s mirrors.Partition) error {
+		if end := partition.EndAt(due); history.Offset(s.HighWatermark) < end {
 			return fmt.Errorf("in state %s at offset %d of %d %s", s.State, s.HighWatermark, end, s.Error)
 		}
 		return nil
@@ -106,7 +106,7 @@ func (p *Pair) compareKeys(ctx context.Context, verify, resume string) error {
 }
 
 // eachPartition visits the partitions with their status.
-func (p *Pair) eachPartition(m mirrors.Mirror, visit func(*model.Partition, mirrors.Partition) error) error {
+func (p *Pair) eachPartition(m mirrors.Mirror, visit func(*history.Partition, mirrors.Partition) error) error {
 	var failures []error
 	for _, t := range p.topics {
 		reported := m.Topic(t.Name)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin/mirrors"
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 )
@@ -43,16 +43,16 @@ func (p *Pair) Promote(ctx context.Context, swap bool) error {
 		return err
 	}
 	p.group.checkPromoted(ctx, p.Standby)
-	return p.moveApplications(ctx, sealed, true, (*model.Partition).End)
+	return p.moveApplications(ctx, sealed, true, (*history.Partition).End)
 }
 
 // FailOver makes the standby writable while the applications still write to the primary, and then restarts them there. Reverse must follow.
 func (p *Pair) FailOver(ctx context.Context) error {
-	mirrored := map[*model.Partition]model.Offset{}
+	mirrored := map[*history.Partition]history.Offset{}
 	err := site.Retry(ctx, func() error {
 		m, err := status(ctx, p.Standby)
-		return errors.Join(err, p.eachPartition(m, func(partition *model.Partition, s mirrors.Partition) error {
-			mirrored[partition] = model.Offset(s.HighWatermark)
+		return errors.Join(err, p.eachPartition(m, func(partition *history.Partition, s mirrors.Partition) error {
+			mirrored[partition] = history.Offset(s.HighWatermark)
 			return nil
 		}))
 	})
@@ -65,7 +65,7 @@ func (p *Pair) FailOver(ctx context.Context) error {
 	}
 	p.stopApplications()
 	p.Primary.AllowForks(prefix) // The reversal truncates what was not mirrored.
-	return p.moveApplications(ctx, sealed, false, func(partition *model.Partition) model.Offset { return mirrored[partition] })
+	return p.moveApplications(ctx, sealed, false, func(partition *history.Partition) history.Offset { return mirrored[partition] })
 }
 
 // seal repeats a command until the status shows that all topics are writable.
@@ -81,14 +81,14 @@ func (p *Pair) seal(ctx context.Context, command func() error) (m mirrors.Mirror
 }
 
 // moveApplications checks the sealed logs, each of which must reach a required offset, and swaps the roles.
-func (p *Pair) moveApplications(ctx context.Context, sealed mirrors.Mirror, planned bool, required func(*model.Partition) model.Offset) error {
+func (p *Pair) moveApplications(ctx context.Context, sealed mirrors.Mirror, planned bool, required func(*history.Partition) history.Offset) error {
 	events := p.Standby.Site.Timeline
 	ends, err := endOffsets(ctx, p.Standby, mirrors.Names(sealed.TopicStatuses))
 	if err != nil {
 		return err
 	}
 	p.excuseGaps()
-	err = p.eachPartition(sealed, func(partition *model.Partition, s mirrors.Partition) error {
+	err = p.eachPartition(sealed, func(partition *history.Partition, s mirrors.Partition) error {
 		if s.Stop == nil {
 			return errors.New("the partition is promoted, but has no stop point")
 		}
@@ -97,7 +97,7 @@ func (p *Pair) moveApplications(ctx context.Context, sealed mirrors.Mirror, plan
 		if want := required(partition); point.End < want {
 			events.Fail(CutoverLost, "%v of %s stops at offset %d, but must reach %d", partition, p.Standby.Name, point.End, want)
 		}
-		if end := ends[partition.String()]; end > point.End+model.Offset(s.Stop.AbortedCount) {
+		if end := ends[partition.String()]; end > point.End+history.Offset(s.Stop.AbortedCount) {
 			events.Fail(CutoverAdded, "%v of %s ends at offset %d, but has only %d abort markers after its stop point %d",
 				partition, p.Standby.Name, end, s.Stop.AbortedCount, point.End)
 		}
@@ -112,21 +112,21 @@ func (p *Pair) moveApplications(ctx context.Context, sealed mirrors.Mirror, plan
 	return err
 }
 
-func recoveryPoint(s mirrors.Partition) model.RecoveryPoint {
-	point := model.RecoveryPoint{End: model.Offset(s.Stop.EndOffset), Stable: model.Offset(s.Stop.EndOffset), Suspect: s.Suspect != nil}
+func recoveryPoint(s mirrors.Partition) history.RecoveryPoint {
+	point := history.RecoveryPoint{End: history.Offset(s.Stop.EndOffset), Stable: history.Offset(s.Stop.EndOffset), Suspect: s.Suspect != nil}
 	for _, t := range s.Stop.Aborted {
-		point.Stable = min(point.Stable, model.Offset(t.FirstOffset))
+		point.Stable = min(point.Stable, history.Offset(t.FirstOffset))
 	}
 	return point
 }
 
 // endOffsets returns the high watermarks by the name of the partition.
-func endOffsets(ctx context.Context, c *site.Cluster, topics []string) (map[string]model.Offset, error) {
-	client, ends := c.NewClient(), map[string]model.Offset{}
+func endOffsets(ctx context.Context, c *site.Cluster, topics []string) (map[string]history.Offset, error) {
+	client, ends := c.NewClient(), map[string]history.Offset{}
 	defer client.Close()
 	return ends, site.Retry(ctx, func() error {
 		listed, err := kadm.NewClient(client).ListEndOffsets(ctx, topics...)
-		listed.Each(func(o kadm.ListedOffset) { ends[fmt.Sprint(o.Topic, "-", o.Partition)] = model.Offset(o.Offset) })
+		listed.Each(func(o kadm.ListedOffset) { ends[fmt.Sprint(o.Topic, "-", o.Partition)] = history.Offset(o.Offset) })
 		return errors.Join(err, listed.Error())
 	})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 	"kvorum/integration/torture/workload"
@@ -28,12 +28,12 @@ const StaleOffsets timeline.Check = "unmirrored-offsets"
 
 const groupID = prefix + "group"
 
-type offsets map[*model.Partition]model.Offset
+type offsets map[*history.Partition]history.Offset
 
 // group is a consumer group that moves with the applications. It may process a record twice, but must not skip one.
 type group struct {
 	cluster    *site.Cluster
-	partitions map[string][]*model.Partition // by topic
+	partitions map[string][]*history.Partition // by topic
 
 	mu sync.Mutex
 	// processed follows the furthest record that the group has received, and committed has its last acknowledged commits.
@@ -42,7 +42,7 @@ type group struct {
 }
 
 func newGroup(topics []*workload.Topic) *group {
-	g := &group{partitions: map[string][]*model.Partition{}, processed: offsets{}, committed: offsets{}}
+	g := &group{partitions: map[string][]*history.Partition{}, processed: offsets{}, committed: offsets{}}
 	for _, t := range topics {
 		g.partitions[t.Name] = t.Model.Partitions()
 	}
@@ -90,7 +90,7 @@ func (g *group) process(records []*kgo.Record) offsets {
 }
 
 // rewind requires the group to process the records that take the offsets of those that a failover has lost.
-func (g *group) rewind(p *model.Partition, to model.Offset) {
+func (g *group) rewind(p *history.Partition, to history.Offset) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.processed[p], g.committed[p] = min(g.processed[p], to), 0
@@ -131,7 +131,7 @@ func (g *group) fetch(ctx context.Context, client *kgo.Client) (offsets, error) 
 		err = nil
 	}
 	stored := offsets{}
-	fetched.Each(func(o kadm.OffsetResponse) { stored[g.partitions[o.Topic][o.Partition]] = model.Offset(o.At) })
+	fetched.Each(func(o kadm.OffsetResponse) { stored[g.partitions[o.Topic][o.Partition]] = history.Offset(o.At) })
 	return stored, errors.Join(err, fetched.Error())
 }
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"kvorum/admin/mirrors"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/oracle"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
@@ -23,14 +23,14 @@ import (
 // prefix starts the names of the mirrored topics, their group and their transactional IDs.
 const prefix = "mirrored-"
 
-func retained(d time.Duration) model.Retention {
-	return model.Retention{Ms: d.Milliseconds(), Bytes: model.Unlimited}
+func retained(d time.Duration) history.Retention {
+	return history.Retention{Ms: d.Milliseconds(), Bytes: history.Unlimited}
 }
 
 var specs = []workload.Spec{
 	{Name: prefix + "events", Partitions: 1, Retention: retained(age.Day)},
 	{Name: prefix + "history", Partitions: 1, Retention: retained(2 * age.Week)},
-	{Name: prefix + "table", Partitions: 2, Retention: model.Forever, Compacted: true},
+	{Name: prefix + "table", Partitions: 2, Retention: history.Forever, Compacted: true},
 }
 
 // Pair is two clusters with the mirror dr between them. Each cutover swaps their roles.

@@ -20,13 +20,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 	"kvorum/integration/torture/workload"
 )
 
-// The checks of whole replicas. Package model checks their records.
+// The checks of whole replicas. Package history checks their records.
 const (
 	Unreadable timeline.Check = "unreadable-replica"
 	Diverged   timeline.Check = "replicas-differ"
@@ -70,7 +70,7 @@ type replicaAudit struct {
 func (a replicaAudit) retry(ctx context.Context, subject string, attempt func(context.Context) error) {
 	if err := site.RetryFor(ctx, auditTimeout, attempt); err != nil {
 		check := Unreadable
-		if wrong, ok := errors.AsType[*model.StartError](err); ok {
+		if wrong, ok := errors.AsType[*history.StartError](err); ok {
 			check = wrong.Check
 		} else if errors.Is(err, errDiverged) {
 			check = Diverged
@@ -80,8 +80,8 @@ func (a replicaAudit) retry(ctx context.Context, subject string, attempt func(co
 }
 
 // againstModel first waits for a new record, which shows that the partition is writable. Reading up to it shows that no earlier transaction hangs.
-func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.Partition) {
-	before, end, passed := p.End(), model.Offset(0), map[int32]bool{}
+func (a replicaAudit) againstModel(ctx context.Context, topic string, p *history.Partition) {
+	before, end, passed := p.End(), history.Offset(0), map[int32]bool{}
 	a.retry(ctx, p.String(), func(ctx context.Context) error {
 		if end <= before {
 			end = p.End()
@@ -98,15 +98,15 @@ func (a replicaAudit) againstModel(ctx context.Context, topic string, p *model.P
 			if err != nil {
 				return err
 			}
-			scan := model.Scan{Reader: fmt.Sprintf("%s-%d", a.cluster.Name, r.Broker), Start: log.Start, End: log.End, Took: time.Since(began)}
+			scan := history.Scan{Reader: fmt.Sprintf("%s-%d", a.cluster.Name, r.Broker), Start: log.Start, End: log.End, Took: time.Since(began)}
 			for _, record := range log.Records {
 				scan.Records = append(scan.Records, workload.RecordOf(record))
 			}
 			p.Audit(scan, time.Now())
 			err = p.CheckStart(log.Start, time.Now())
 			// Only damage explains a missing prefix. Otherwise, the retries would wait until its records have expired.
-			if wrong, ok := errors.AsType[*model.StartError](err); ok && wrong.Check == model.Lost && !a.cluster.Damaged() {
-				a.cluster.Site.Timeline.Fail(model.Lost, "%v: %s: %v", p, scan.Reader, err)
+			if wrong, ok := errors.AsType[*history.StartError](err); ok && wrong.Check == history.Lost && !a.cluster.Damaged() {
+				a.cluster.Site.Timeline.Fail(history.Lost, "%v: %s: %v", p, scan.Reader, err)
 				err = nil
 			}
 			passed[r.Broker] = err == nil
@@ -196,17 +196,17 @@ func EachReplica(ctx context.Context, client *kgo.Client, topic string, partitio
 
 // Log is the committed content of a replica, from its log start offset to its last stable offset.
 type Log struct {
-	Start, End model.Offset
+	Start, End history.Offset
 	Records    []*kgo.Record
 }
 
 // Read reads the whole replica. It fails if the last stable offset is below atLeast.
-func (r Replica) Read(ctx context.Context, atLeast model.Offset) (Log, error) {
+func (r Replica) Read(ctx context.Context, atLeast history.Offset) (Log, error) {
 	bounds, _, err := r.fetch(ctx, r.leaderEnd)
 	if err != nil {
 		return Log{}, err
 	}
-	log := Log{Start: model.Offset(bounds.LogStartOffset), End: model.Offset(bounds.LastStableOffset)}
+	log := Log{Start: history.Offset(bounds.LogStartOffset), End: history.Offset(bounds.LastStableOffset)}
 	if log.End < atLeast {
 		return Log{}, fmt.Errorf("the last stable offset is %d and the high watermark %d, but both must reach %d", log.End, bounds.HighWatermark, atLeast)
 	}
@@ -215,7 +215,7 @@ func (r Replica) Read(ctx context.Context, atLeast model.Offset) (Log, error) {
 		if err != nil {
 			return Log{}, err
 		}
-		log.Records, log.End, at = append(log.Records, fetched.Records...), max(log.End, model.Offset(next)), next
+		log.Records, log.End, at = append(log.Records, fetched.Records...), max(log.End, history.Offset(next)), next
 	}
 	return log, nil
 }

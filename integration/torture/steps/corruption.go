@@ -18,7 +18,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
@@ -152,7 +152,7 @@ func damageFile(path string, change damage) (string, error) {
 
 func (s step) flipBit(f *os.File, content []byte) (string, error) {
 	if segmentFile.MatchString(f.Name()) {
-		return s.flipInBatch(func(model.Offset) bool { return true })(f, content)
+		return s.flipInBatch(func(history.Offset) bool { return true })(f, content)
 	}
 	// In a text file, the most dangerous bit is one that leaves a valid, larger number.
 	if numbers := smallLeadingDigit.FindAllIndex(content, -1); len(numbers) > 0 && utf8.Valid(content) && !s.oneIn(4) {
@@ -174,7 +174,7 @@ const lengthAt, leaderEpochAt, magicAt = 8, 12, 16
 
 // storedBatch is the position of a batch in a segment file.
 type storedBatch struct {
-	base       model.Offset
+	base       history.Offset
 	start, end int
 }
 
@@ -185,13 +185,13 @@ func batchesIn(segment []byte) (all []storedBatch) {
 		if end <= start+magicAt || end > len(segment) {
 			break
 		}
-		all = append(all, storedBatch{model.Offset(binary.BigEndian.Uint64(segment[start:])), start, end})
+		all = append(all, storedBatch{history.Offset(binary.BigEndian.Uint64(segment[start:])), start, end})
 	}
 	return all
 }
 
 // flipInBatch spares the base offset and the leader epoch. No CRC covers them, and the guarantee states that limit.
-func (s step) flipInBatch(eligible func(base model.Offset) bool) damage {
+func (s step) flipInBatch(eligible func(base history.Offset) bool) damage {
 	return func(f *os.File, content []byte) (string, error) {
 		var positions []int
 		for _, b := range batchesIn(content) {
@@ -237,7 +237,7 @@ func (s step) corruptEveryReplica(context.Context) error {
 			paths, err := filepath.Glob(filepath.Join(n.Dir, "data*", p.String(), "*.log"))
 			s.Must(err)
 			committed := p.End()
-			own := func(base model.Offset) bool { return base < committed && int(base)%len(brokers) == i }
+			own := func(base history.Offset) bool { return base < committed && int(base)%len(brokers) == i }
 			if s.damage(n, slices.DeleteFunc(paths, func(string) bool { return !s.oneIn(3) }), s.flipInBatch(own)) == nil {
 				result = nil
 			}
@@ -255,7 +255,7 @@ func (s step) loseObjects(ctx context.Context) error {
 		s.Must(err)
 		local := time.Now().Add(-workload.LocalRetention * 3 / 4)
 		objects = slices.DeleteFunc(objects, func(o site.SegmentObject) bool {
-			return o.Partition.Topic != t.Name || !t.Model.Partitions()[o.Partition.Partition].SentAfter(model.Offset(o.Start), local)
+			return o.Partition.Topic != t.Name || !t.Model.Partitions()[o.Partition.Partition].SentAfter(history.Offset(o.Start), local)
 		})
 		if len(objects) == 0 {
 			return errSkipped

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
@@ -27,7 +27,7 @@ var drills = []kind{
 // restoreDrill follows "Restore drill" in docs/operate/cluster-restore.md. The audit of the main cluster then shows whether the drill has harmed it.
 func (s step) restoreDrill(ctx context.Context) error {
 	topics := s.Topics.Where(func(t *workload.Topic) bool { return !t.Disposable && (t.Tiered || t.Compacted) })
-	ends := map[*model.Partition]model.Offset{}
+	ends := map[*history.Partition]history.Offset{}
 	for _, t := range topics {
 		for _, p := range t.Model.Partitions() {
 			ends[p] = p.End()
@@ -68,19 +68,19 @@ func (s step) restoreDrill(ctx context.Context) error {
 }
 
 // backupReaches returns nil if a restore would include the given offsets.
-func (s step) backupReaches(ctx context.Context, ends map[*model.Partition]model.Offset) error {
+func (s step) backupReaches(ctx context.Context, ends map[*history.Partition]history.Offset) error {
 	var planned struct {
 		Topics []struct {
 			Name       string
 			Partitions []struct {
-				End model.Offset `json:"end_offset"`
+				End history.Offset `json:"end_offset"`
 			}
 		}
 	}
 	if err := s.Main.Query(ctx, "cluster restore --from %s --dry-run -o json", s.Main.BucketURL()).Decode(&planned); err != nil {
 		return err
 	}
-	restorable := map[string]model.Offset{}
+	restorable := map[string]history.Offset{}
 	for _, t := range planned.Topics {
 		for i, p := range t.Partitions {
 			restorable[fmt.Sprint(t.Name, "-", i)] = p.End
@@ -121,7 +121,7 @@ func (s step) restoreCluster(ctx context.Context) (drill *site.Cluster, err erro
 }
 
 // checkRestored appends a record, and reads up to it.
-func (s step) checkRestored(ctx context.Context, drill *site.Cluster, t *workload.Topic, p *model.Partition, atLeast model.Offset) error {
+func (s step) checkRestored(ctx context.Context, drill *site.Cluster, t *workload.Topic, p *history.Partition, atLeast history.Offset) error {
 	producer, source := drill.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner())), s.Main.NewClient()
 	defer producer.Close()
 	defer source.Close()
@@ -144,7 +144,7 @@ func (s step) checkRestored(ctx context.Context, drill *site.Cluster, t *workloa
 			return err
 		}
 		// The restore aborts transactions that the source commits later, so only read_uncommitted must be complete.
-		next := model.Offset(from)
+		next := history.Offset(from)
 		for _, r := range all {
 			p.Stored(drill.Name, r)
 			p.Skipped(drill.Name, next, r.Offset, time.Now())
@@ -160,7 +160,7 @@ func (s step) checkRestored(ctx context.Context, drill *site.Cluster, t *workloa
 	})
 }
 
-func readUpTo(ctx context.Context, c *site.Cluster, last *kgo.Record, from int64, level kgo.IsolationLevel) (records []model.Record, err error) {
+func readUpTo(ctx context.Context, c *site.Cluster, last *kgo.Record, from int64, level kgo.IsolationLevel) (records []history.Record, err error) {
 	client := c.NewClient(kgo.FetchIsolationLevel(level),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{last.Topic: {last.Partition: kgo.NewOffset().At(from)}}))
 	defer client.Close()

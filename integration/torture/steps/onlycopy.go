@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 )
 
@@ -29,14 +29,14 @@ func lostOnlyCopy(f site.Finding, brokers []*site.Node) bool {
 			return !n.Damaged.Load()
 		}
 		return slices.ContainsFunc(ranges, func(text string) bool {
-			var first, last model.Offset
+			var first, last history.Offset
 			_, err := fmt.Sscanf(text, "%d-%d", &first, &last)
 			return err != nil || mayHaveBatch(n, f.Partitions[0], first, last)
 		})
 	})
 }
 
-func mayHaveBatch(n *site.Node, partition string, first, last model.Offset) bool {
+func mayHaveBatch(n *site.Node, partition string, first, last history.Offset) bool {
 	paths, err := filepath.Glob(filepath.Join(n.Dir, "data*", partition, "*.log"))
 	return err != nil || slices.ContainsFunc(paths, func(path string) bool {
 		segment, err := os.ReadFile(path)

@@ -17,8 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
@@ -218,7 +218,7 @@ func (s step) recoveredTopics(ctx context.Context) (kadm.TopicDetails, error) {
 func (s step) adopt(ctx context.Context, t *workload.Topic) error {
 	// A partition without records may have no log from which the recovery could know it.
 	partitions := t.Model.Partitions()
-	mayLackLog := slices.ContainsFunc(partitions, func(p *model.Partition) bool { return p.End() == 0 })
+	mayLackLog := slices.ContainsFunc(partitions, func(p *history.Partition) bool { return p.End() == 0 })
 	return site.Retry(ctx, func() error {
 		topics, err := s.recoveredTopics(ctx)
 		if err != nil {
@@ -254,7 +254,7 @@ func (s step) correctConfigs(ctx context.Context, t *workload.Topic) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		flags += fmt.Sprintf(" --set %s=%s", name, *configs[name])
 	}
-	change := t.Model.ChangingRetention(model.Forever)
+	change := t.Model.ChangingRetention(history.Forever)
 	result := s.Main.Run(ctx, "topic alter-config %s%s --yes", t.Name, flags)
 	if checkRecurrence(t, result) == nil {
 		t.Model.ChangedRetention(change, result.MayRecur(), time.Now())

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/workload"
@@ -32,8 +32,8 @@ var topicActions = []kind{
 const disposablePrefix = "scratch-"
 
 var (
-	oneDay  = model.Retention{Ms: age.Day.Milliseconds(), Bytes: model.Unlimited}
-	oneWeek = model.Retention{Ms: age.Week.Milliseconds(), Bytes: model.Unlimited}
+	oneDay  = history.Retention{Ms: age.Day.Milliseconds(), Bytes: history.Unlimited}
+	oneWeek = history.Retention{Ms: age.Week.Milliseconds(), Bytes: history.Unlimited}
 )
 
 // CreateTopics creates the topics with which a run starts.
@@ -41,8 +41,8 @@ func (sys *System) CreateTopics(ctx context.Context) error {
 	tiered := sys.Main.Layout.Tiered
 	for _, spec := range []workload.Spec{
 		{Name: "events", Partitions: 2, Retention: oneDay},
-		{Name: "history", Partitions: 2, Retention: model.Forever, Tiered: tiered},
-		{Name: "table", Partitions: 2, Retention: model.Forever, Compacted: true},
+		{Name: "history", Partitions: 2, Retention: history.Forever, Tiered: tiered},
+		{Name: "table", Partitions: 2, Retention: history.Forever, Compacted: true},
 		{Name: "cache", Partitions: 1, Retention: oneWeek, Compacted: true},
 		sys.nextDisposable(),
 		sys.nextDisposable(),
@@ -67,7 +67,7 @@ func (sys *System) newTopicName() string { return fmt.Sprint(disposablePrefix, s
 func (sys *System) nextDisposable() workload.Spec {
 	spec := workload.Spec{Name: sys.newTopicName(), Partitions: 1, Retention: oneDay, Disposable: true}
 	if sys.disposables.Add(1)%2 == 1 {
-		spec.Retention, spec.Tiered = model.Forever, sys.Main.Layout.Tiered
+		spec.Retention, spec.Tiered = history.Forever, sys.Main.Layout.Tiered
 	}
 	return spec
 }
@@ -149,9 +149,9 @@ func (s step) changeRetentions(ctx context.Context) error {
 
 // changeRetention alternates between limited and unlimited retention, so that a node with an outdated config always acts wrongly.
 func (s step) changeRetention(ctx context.Context, t *workload.Topic) error {
-	to := plan.Pick(s.rand, oneDay, oneDay, oneWeek, model.Retention{Ms: model.Unlimited, Bytes: 64 << 10})
-	if t.Model.Retention() != model.Forever {
-		to = model.Forever
+	to := plan.Pick(s.rand, oneDay, oneDay, oneWeek, history.Retention{Ms: history.Unlimited, Bytes: 64 << 10})
+	if t.Model.Retention() != history.Forever {
+		to = history.Forever
 	}
 	change := t.Model.ChangingRetention(to)
 	result := s.Main.Run(ctx, "topic alter-config %s --set retention.ms=%d --set retention.bytes=%d --yes", t.Name, to.Ms, to.Bytes)
@@ -199,7 +199,7 @@ func (s step) recreate(ctx context.Context, t *workload.Topic) error {
 }
 
 func (s step) createDisposable(ctx context.Context, name string) error {
-	spec := workload.Spec{Name: name, Partitions: 1, Retention: plan.Pick(s.rand, model.Forever, oneDay), Disposable: true, Compacted: s.oneIn(3)}
+	spec := workload.Spec{Name: name, Partitions: 1, Retention: plan.Pick(s.rand, history.Forever, oneDay), Disposable: true, Compacted: s.oneIn(3)}
 	spec.Tiered = s.Main.Layout.Tiered && !spec.Compacted
 	return site.Retry(ctx, func() error {
 		_, err := s.Topics.Create(ctx, spec)

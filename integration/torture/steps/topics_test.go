@@ -5,7 +5,7 @@ package steps
 import (
 	"testing"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 )
@@ -14,7 +14,7 @@ func TestDisposableTopicsAlternateBetweenTieredAndExpiring(t *testing.T) {
 	var sys System
 	sys.Main = &site.Cluster{Layout: plan.Layout{Tiered: true}}
 	for range 3 {
-		if spec := sys.nextDisposable(); !spec.Tiered || spec.Retention != model.Forever {
+		if spec := sys.nextDisposable(); !spec.Tiered || spec.Retention != history.Forever {
 			t.Errorf("got %+v, want a tiered topic with unlimited retention", spec)
 		}
 		sys.newTopicName() // A step that creates a topic must not affect the order.

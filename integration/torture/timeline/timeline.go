@@ -8,10 +8,12 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"kvorum/integration/kit/history"
 )
 
 // Check names a property of the system. Shrinking retains a schedule only if it fails the same check.
-type Check string
+type Check = history.Check
 
 // Violation is a failed check.
 type Violation struct {

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 )
 
@@ -50,7 +50,7 @@ func (w *Abandoned) abandon(ctx context.Context, client *kgo.Client) {
 		return
 	}
 	_, fast := w.cluster.ClockErrors(w.settled)
-	lifetime := model.Lifetime{ExistsUntil: began.Add(age.Week - time.Second - w.cluster.EarlyExpiry(began))}
+	lifetime := history.Lifetime{ExistsUntil: began.Add(age.Week - time.Second - w.cluster.EarlyExpiry(began))}
 	if time.Since(began) < retryTime {
 		lifetime.GoneAfter = time.Now().Add(age.Week + age.Day + fast)
 	}

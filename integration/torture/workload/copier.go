@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/plan"
 )
 
@@ -27,7 +27,7 @@ type Copier struct {
 	active  time.Time // belongs to Run
 
 	mu     sync.Mutex
-	copies []model.Copy
+	copies []history.CopiedRange
 }
 
 // Run implements Workload.
@@ -43,7 +43,7 @@ func (w *Copier) session(ctx context.Context, r *rand.Rand) {
 		[]kgo.Opt{kgo.TransactionalID(copierName), kgo.TransactionTimeout(transactionTimeout)})...)
 	c.Site.Must(err)
 	defer session.Close()
-	s := sender{client: session.Client(), producer: &model.Producer{Name: copierName}, rand: r}
+	s := sender{client: session.Client(), producer: &history.Producer{Name: copierName}, rand: r}
 	if _, _, err := s.client.ProducerID(ctx); err != nil { // This ends the previous session's transaction, whose pending offset blocks the group.
 		return
 	}
@@ -64,8 +64,8 @@ func (w *Copier) transact(ctx context.Context, session *kgo.GroupTransactSession
 	c, began, produced := w.Topic.Cluster, time.Now(), make(chan error, 1)
 	s.transaction = w.Topics.Model.Begin()
 	w.mu.Lock()
-	w.copies = append(w.copies, model.Copy{
-		Transaction: s.transaction, First: model.Offset(input[0].Offset), End: model.Offset(input[len(input)-1].Offset + 1),
+	w.copies = append(w.copies, history.CopiedRange{
+		Transaction: s.transaction, First: history.Offset(input[0].Offset), End: history.Offset(input[len(input)-1].Offset + 1),
 		MayRewind: offsetsMayHaveExpired(c, w.active), MaySkip: c.MayHaveGaps(w.Topic.Model.Partitions()[0].String()),
 	})
 	w.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/clock"
 )
@@ -88,8 +88,8 @@ type Group struct {
 }
 
 type groupPartition struct {
-	model.Commits
-	next    model.Offset // follows the records that any member has received
+	history.Commits
+	next    history.Offset // follows the records that any member has received
 	resting bool
 }
 
@@ -130,7 +130,7 @@ func (w *Group) received(records []*kgo.Record) (last []*kgo.Record) {
 		state.next, latest[r.Partition] = max(state.next, record.Offset+1), r
 	}
 	for i, r := range latest {
-		if state := &w.partitions[i]; !state.resting && state.Committing(model.Offset(r.Offset+1)) {
+		if state := &w.partitions[i]; !state.resting && state.Committing(history.Offset(r.Offset+1)) {
 			last = append(last, r)
 		}
 	}
@@ -144,7 +144,7 @@ func (w *Group) committed(last []*kgo.Record, sent time.Time, r *rand.Rand) {
 	w.active = sent
 	for _, record := range last {
 		state := &w.partitions[record.Partition]
-		state.Committed(model.Offset(record.Offset+1), time.Since(sent) > retryTime)
+		state.Committed(history.Offset(record.Offset+1), time.Since(sent) > retryTime)
 		state.resting = record.Partition > 0 && r.IntN(restRate) == 0 // The first partition proves that the group is active.
 	}
 	w.commits.Add(1)
@@ -165,7 +165,7 @@ func (w *Group) Audit(ctx context.Context) {
 	defer client.Close()
 	// A coordinator that has just been replaced can return stale offsets.
 	if err := site.RetryFor(ctx, ProgressTimeout, func(ctx context.Context) error { return w.checkOffsets(ctx, client) }); err != nil {
-		c.Site.Timeline.Fail(model.LostCommit, "%s: %v", w.name(), err)
+		c.Site.Timeline.Fail(history.LostCommit, "%s: %v", w.name(), err)
 	}
 	w.mu.Lock()
 	for i := range w.partitions {
@@ -191,7 +191,7 @@ func (w *Group) checkOffsets(ctx context.Context, client *kgo.Client) error {
 	}
 	w.allowExpiry()
 	for _, p := range w.Topic.Model.Partitions() {
-		if err := w.partitions[p.Index].Check(model.Offset(fetched[w.Topic.Name][p.Index].At)); err != nil {
+		if err := w.partitions[p.Index].Check(history.Offset(fetched[w.Topic.Name][p.Index].At)); err != nil {
 			return fmt.Errorf("%v: %w", p, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 	"kvorum/internal/clock"
@@ -27,13 +27,13 @@ type objects struct {
 
 	// mu is held during each change and each audit.
 	mu        sync.Mutex
-	lifetimes model.Lifetimes
+	lifetimes history.Lifetimes
 	// verified is lifetimes as of the last audit of the metadata. Every copy from which a quorum is recovered is later.
-	verified model.Lifetimes
+	verified history.Lifetimes
 }
 
 func newObjects(ts *Topics) *objects {
-	return &objects{cluster: ts.Cluster, rand: ts.NewRand(), lifetimes: model.Lifetimes{}}
+	return &objects{cluster: ts.Cluster, rand: ts.NewRand(), lifetimes: history.Lifetimes{}}
 }
 
 func (o *objects) repeat(ctx context.Context, interval time.Duration, change func(context.Context, *kgo.Client)) {
@@ -74,7 +74,7 @@ func (o *objects) compare(ctx context.Context, what string, list func(context.Co
 		events.Fail(Stalled, "cannot list %s: %v", what, err)
 	}
 	for name, check := range wrong {
-		if check == model.LostState {
+		if check == history.LostState {
 			events.Fail(check, "%s lack %s since %s", what, name, timeline.Clock(first))
 		} else {
 			events.Fail(check, "%s include %s, which should be gone since %s", what, name, timeline.Clock(o.lifetimes[name].GoneAfter.Local()))
@@ -86,7 +86,7 @@ func (o *objects) compare(ctx context.Context, what string, list func(context.Co
 // compareMetadata compares the listing of each broker.
 func (o *objects) compareMetadata(ctx context.Context, what string, list func(context.Context, kmsg.Requestor) (map[string]bool, error)) {
 	if o.cluster.MetadataReverted.Load() {
-		maps.DeleteFunc(o.lifetimes, func(name string, l model.Lifetime) bool { return o.verified[name] != l })
+		maps.DeleteFunc(o.lifetimes, func(name string, l history.Lifetime) bool { return o.verified[name] != l })
 	}
 	client := o.cluster.NewClient()
 	defer client.Close()

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 )
 
 // Quotas checks that no acknowledged metadata change is lost. It creates and deletes the quotas of unused client IDs, which are the cheapest metadata.
@@ -52,9 +52,9 @@ func (w *Quotas) change(ctx context.Context, client *kgo.Client) {
 		w.retried[name] = true
 		return
 	case !remove:
-		w.lifetimes[name], w.retried[name] = model.Lifetime{ExistsUntil: sent.Add(math.MaxInt64)}, time.Since(sent) > retryTime
+		w.lifetimes[name], w.retried[name] = history.Lifetime{ExistsUntil: sent.Add(math.MaxInt64)}, time.Since(sent) > retryTime
 	case !w.retried[name]:
-		w.lifetimes[name] = model.Lifetime{GoneAfter: time.Now()}
+		w.lifetimes[name] = history.Lifetime{GoneAfter: time.Now()}
 	}
 	w.changes.Add(1)
 }

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/clock"
@@ -51,7 +51,7 @@ func producerOptions(r *rand.Rand) []kgo.Opt {
 func (t *Topic) produce(ctx context.Context, r *rand.Rand) {
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
-	s := sender{client: t.Cluster.NewClient(producerOptions(r)...), producer: &model.Producer{Name: "an idempotent producer"}, rand: r}
+	s := sender{client: t.Cluster.NewClient(producerOptions(r)...), producer: &history.Producer{Name: "an idempotent producer"}, rand: r}
 	defer s.client.Close()
 	for clock.Sleep(ctx, sendInterval) {
 		p := plan.Pick(r, t.Model.Partitions()...)
@@ -69,14 +69,14 @@ func (t *Topic) produce(ctx context.Context, r *rand.Rand) {
 
 type sender struct {
 	client      *kgo.Client
-	producer    *model.Producer
-	transaction *model.Transaction
+	producer    *history.Producer
+	transaction *history.Transaction
 	rand        *rand.Rand
 }
 
-func (s sender) send(ctx context.Context, t *Topic, p *model.Partition, done func(error)) {
+func (s sender) send(ctx context.Context, t *Topic, p *history.Partition, done func(error)) {
 	key, tombstone := t.keys.next(s.rand, p.Index, s.transaction == nil)
-	record := model.Record{Key: key, Timestamp: time.Now().Truncate(time.Millisecond)}
+	record := history.Record{Key: key, Timestamp: time.Now().Truncate(time.Millisecond)}
 	if !tombstone {
 		record.Value = newValue(s.rand, !t.Compacted)
 	}
@@ -85,10 +85,8 @@ func (s sender) send(ctx context.Context, t *Topic, p *model.Partition, done fun
 		Topic: t.Name, Partition: p.Index, Key: []byte(key), Value: record.Value, Timestamp: record.Timestamp,
 		Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, id)}},
 	}, func(sent *kgo.Record, err error) {
-		if err == nil && sent.Offset < 0 {
-			t.Cluster.Site.Timeline.Fail(model.Lost, "%v: record %d was acknowledged without an offset", p, id)
-		} else if err == nil {
-			p.Acknowledged(id, model.Offset(sent.Offset))
+		if err == nil {
+			p.Acknowledged(id, history.Offset(sent.Offset))
 		}
 		done(err)
 	})
@@ -107,11 +105,11 @@ func newValue(r *rand.Rand, mayBeLarge bool) []byte {
 }
 
 // RecordOf converts a record that was read from a Topic. If it has no valid ID, the model reports it.
-func RecordOf(r *kgo.Record) model.Record {
-	record := model.Record{Offset: model.Offset(r.Offset), Key: string(r.Key), Value: r.Value, Timestamp: r.Timestamp}
+func RecordOf(r *kgo.Record) history.Record {
+	record := history.Record{Offset: history.Offset(r.Offset), Key: string(r.Key), Value: r.Value, Timestamp: r.Timestamp}
 	if len(r.Headers) == 1 {
 		if id, err := strconv.ParseInt(string(r.Headers[0].Value), 10, 64); err == nil {
-			record.ID = model.ID(id)
+			record.ID = history.ID(id)
 		}
 	}
 	return record
@@ -146,9 +144,9 @@ func (k *keyWindow) next(r *rand.Rand, partition int32, mayMove bool) (key strin
 
 // consume reads the topic from its start or its end, and checks what the leaders serve during faults.
 func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
-	reader, level, check := "a read_committed consumer", kgo.ReadCommitted(), (*model.Partition).Consumed
+	reader, level, check := "a read_committed consumer", kgo.ReadCommitted(), (*history.Partition).Consumed
 	if random.IntN(4) == 0 {
-		reader, level, check = "a read_uncommitted consumer", kgo.ReadUncommitted(), (*model.Partition).Stored
+		reader, level, check = "a read_uncommitted consumer", kgo.ReadUncommitted(), (*history.Partition).Stored
 	}
 	start, fromStart := kgo.NewOffset().AtEnd(), random.IntN(4) == 0
 	if fromStart {
@@ -157,7 +155,7 @@ func (t *Topic) consume(ctx context.Context, random *rand.Rand) {
 	client := t.Cluster.NewClient(kgo.ConsumeTopics(t.Name), kgo.FetchIsolationLevel(level),
 		kgo.ConsumeStartOffset(start), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
-	next := map[int32]model.Offset{}
+	next := map[int32]history.Offset{}
 	for fetches := range Polls(ctx, client) {
 		if t.Disposable && slices.ContainsFunc(fetches, t.isFromNamesake) { // A mirrored topic has another ID in each cluster.
 			t.Cluster.Site.Timeline.Note("consumer", "%s: a broker with outdated metadata has served another topic with that name", t.Name)
@@ -181,7 +179,7 @@ func (t *Topic) isFromNamesake(f kgo.Fetch) bool {
 }
 
 // CheckSkipped checks that a consumer was right to receive nothing from one offset up to another, which is exclusive.
-func CheckSkipped(c *site.Cluster, p *model.Partition, reader string, from, to model.Offset) {
+func CheckSkipped(c *site.Cluster, p *history.Partition, reader string, from, to history.Offset) {
 	if from < to && !c.MayHaveGaps(p.String()) {
 		p.Skipped(reader, from, to, time.Now())
 	}

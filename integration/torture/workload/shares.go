@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/history"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -37,7 +36,7 @@ type Shares struct {
 	topics  *Topics
 	topic   *Topic
 	history *history.Shares
-	audited map[int32]model.Offset
+	audited map[int32]history.Offset
 
 	lastMember atomic.Int64
 }
@@ -59,7 +58,7 @@ func NewShares(ctx context.Context, ts *Topics, t *Topic) *Shares {
 		}
 		return kerr.ErrorForCode(response.Resources[0].ErrorCode)
 	}))
-	return &Shares{topics: ts, topic: t, history: history.NewShares(deliveryLimit), audited: map[int32]model.Offset{}}
+	return &Shares{topics: ts, topic: t, history: history.NewShares(deliveryLimit), audited: map[int32]history.Offset{}}
 }
 
 // Run implements Workload.
@@ -98,7 +97,7 @@ func (w *Shares) member(ctx context.Context, random *rand.Rand) {
 		confirmed := results.take()
 		for _, d := range deliveries {
 			// A leader ignores the acknowledgment of a record that it has deleted, and the next leader may still have that record.
-			if d.Confirmed = time.Now(); confirmed[d.At.Partition] && !partitions[d.At.Partition].MayBeDeleted(model.Offset(d.At.Offset), d.Confirmed) {
+			if d.Confirmed = time.Now(); confirmed[d.At.Partition] && !partitions[d.At.Partition].MayBeDeleted(history.Offset(d.At.Offset), d.Confirmed) {
 				w.history.Delivered(d)
 			}
 		}
@@ -146,7 +145,7 @@ func (w *Shares) Audit(ctx context.Context) {
 		end := max(1, p.EndAt(began))
 		err := site.RetryFor(ctx, ProgressTimeout, func(ctx context.Context) error {
 			groups, err := kadm.NewClient(client).DescribeShareGroupOffsets(ctx, shareGroup)
-			if state := groups[shareGroup].Offsets[w.topic.Name][p.Index]; model.Offset(state.StartOffset) < end {
+			if state := groups[shareGroup].Offsets[w.topic.Name][p.Index]; history.Offset(state.StartOffset) < end {
 				return cmp.Or(err, groups.Error(), state.Err, fmt.Errorf("its start offset is %d", state.StartOffset))
 			}
 			return nil

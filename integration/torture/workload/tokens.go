@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 )
@@ -56,7 +56,7 @@ func (w *Tokens) change(ctx context.Context, admin *kadm.Client) error {
 	delete(w.lifetimes, w.latest.TokenID)
 	_, err := admin.ExpireDelegationToken(ctx, w.latest.HMAC, -time.Millisecond)
 	if err == nil {
-		w.lifetimes[w.latest.TokenID], w.latest = model.Lifetime{GoneAfter: time.Now()}, kadm.DelegationToken{}
+		w.lifetimes[w.latest.TokenID], w.latest = history.Lifetime{GoneAfter: time.Now()}, kadm.DelegationToken{}
 	}
 	return err
 }
@@ -90,7 +90,7 @@ func (w *Tokens) renew(ctx context.Context, admin *kadm.Client, period time.Dura
 }
 
 func (w *Tokens) expect(expiry time.Time) {
-	lifetime := model.Lifetime{ExistsUntil: expiry.Add(-time.Second)}
+	lifetime := history.Lifetime{ExistsUntil: expiry.Add(-time.Second)}
 	if w.swept {
 		lifetime.GoneAfter = expiry.Add(age.Day)
 	}

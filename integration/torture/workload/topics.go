@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/age"
-	"kvorum/integration/torture/model"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/kafka"
 )
@@ -40,14 +40,14 @@ type Spec struct {
 	Name       string
 	Partitions int
 	// Retention is the initial one. A compacted topic with a limit has both cleanup policies.
-	Retention         model.Retention
+	Retention         history.Retention
 	Compacted, Tiered bool
 	// Disposable topics can be deleted. They take no part in transactions, whose outcome a deletion would leave to the operator.
 	Disposable bool
 }
 
 // Deletes reports whether the cleanup policy includes delete.
-func (s Spec) Deletes() bool { return !s.Compacted || s.Retention != model.Forever }
+func (s Spec) Deletes() bool { return !s.Compacted || s.Retention != history.Forever }
 
 // Configs returns the configs with which the topic is created.
 func (s Spec) Configs() map[string]*string {
@@ -72,7 +72,7 @@ type Topic struct {
 	Spec
 	ID      kafka.TopicID
 	Cluster *site.Cluster
-	Model   *model.Topic
+	Model   *history.Topic
 	// Changing is held by the one step that alters, trims or deletes the topic.
 	Changing sync.Mutex
 	// RequestsInFlight is true if a request for the topic may still arrive, and would affect a new topic with its name. Changing guards it.
@@ -85,7 +85,7 @@ type Topic struct {
 // Topics holds the topics of one cluster whose records the oracle checks. It is safe for concurrent use.
 type Topics struct {
 	Cluster *site.Cluster
-	Model   *model.Model
+	Model   *history.Model
 
 	mu     sync.Mutex
 	seeds  *rand.Rand
@@ -94,7 +94,7 @@ type Topics struct {
 
 // NewTopics returns an empty set.
 func NewTopics(c *site.Cluster, seed uint64) *Topics {
-	return &Topics{Cluster: c, Model: model.New(c.Site.Timeline), seeds: rand.New(rand.NewPCG(seed, 1))}
+	return &Topics{Cluster: c, Model: history.NewModel(c.Site.Timeline.Fail), seeds: rand.New(rand.NewPCG(seed, 1))}
 }
 
 // NewRand returns a source for one goroutine.
@@ -113,7 +113,7 @@ func (ts *Topics) Create(ctx context.Context, spec Spec) (*Topic, error) {
 		return nil, fmt.Errorf("create topic %s: %w", spec.Name, err)
 	}
 	ts.Cluster.Site.Timeline.Note(ts.Cluster.Name, "has the new topic %v %+v", kafka.TopicID(created.ID), spec)
-	policy := model.Policy{Retention: spec.Retention}
+	policy := history.Policy{Retention: spec.Retention}
 	if spec.Compacted {
 		policy.Tombstones = age.Day
 	}
@@ -157,7 +157,7 @@ func (ts *Topics) Close() {
 }
 
 // Trim deletes the records of a partition before an offset.
-func (t *Topic) Trim(ctx context.Context, p *model.Partition, before model.Offset) site.Result {
+func (t *Topic) Trim(ctx context.Context, p *history.Partition, before history.Offset) site.Result {
 	p.Trimming(before)
 	result := t.Cluster.Run(ctx, "topic trim %s --partitions %d --offset %d --yes", t.Name, p.Index, before)
 	if result.Status == 0 {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/integration/torture/model"
+	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -52,7 +52,7 @@ func (w *Transactions) producers() func(context.Context) {
 		}
 		client := w.Topics.Cluster.NewClient(append(producerOptions(r), kgo.TransactionalID(id), kgo.TransactionTimeout(transactionTimeout))...)
 		defer client.Close()
-		s := sender{client: client, producer: &model.Producer{Name: id}, rand: r}
+		s := sender{client: client, producer: &history.Producer{Name: id}, rand: r}
 		for clock.Sleep(ctx, sendInterval) {
 			if err := w.transact(ctx, s); err != nil {
 				return

@@ -3,6 +3,7 @@ package groups
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/integration/kit/history"
 	"kvorum/integration/sim/internal/cluster"
 	"kvorum/integration/sim/internal/network"
 	"kvorum/protocol/errcode"
@@ -23,7 +24,7 @@ const (
 //	                       when it was elected and, if it has no successor, when the fetch was sent.
 //	                       As in Apache Kafka, a stale coordinator may return the offsets from before
 //	                       its successor's election. One that restarts without controllers may not.
-//	NoPhantomOffsets       a coordinator returns only offsets that were sent
+//	                       No coordinator returns an offset that was not sent.
 //	LiveMatchesReplay      a coordinator's in-memory state matches its log
 type committer struct {
 	index   int
@@ -117,10 +118,6 @@ func (c *committer) checkOffset(w *Workload, from *groupCoordinator, got kmsg.Of
 		w.Failf("CommittedEpochMatches", "broker %d returned offset %d of group %s with leader epoch %d, but it was committed with %d",
 			from.b.ID, at, c.group, got.LeaderEpoch, epochOf(at))
 	}
-	if at > c.sent {
-		w.Failf("NoPhantomOffsets", "broker %d returned offset %d of group %s, but the latest offset sent is %d",
-			from.b.ID, at, c.group, c.sent)
-	}
 	w.Event("offset fetched")
 	want := int64(-1)
 	if from.known != nil {
@@ -131,10 +128,9 @@ func (c *committer) checkOffset(w *Workload, from *groupCoordinator, got kmsg.Of
 	} else {
 		want = max(want, knownAtSend)
 	}
-	if at < want {
-		w.Failf("CommittedOffsetsStay",
-			"broker %d (coordinator epoch %d, deposed=%t) returned offset %d of group %s (stable=%t), but %d was committed; %s",
-			from.b.ID, from.log.Epoch, from.log.Deposed(), at, c.group, stable, want, w.Describe())
+	if err := history.CheckCommit(at, want, c.sent); err != nil {
+		w.Failf("CommittedOffsetsStay", "broker %d (coordinator epoch %d, deposed=%t), group %s (stable=%t): %v; %s",
+			from.b.ID, from.log.Epoch, from.log.Deposed(), c.group, stable, err, w.Describe())
 	}
 	c.known = max(c.known, at)
 }

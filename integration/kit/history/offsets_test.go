@@ -1,11 +1,8 @@
-package model
+package history
 
 import (
-	"io"
 	"testing"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
 
 func TestCommits(t *testing.T) {
@@ -32,28 +29,25 @@ func TestCommits(t *testing.T) {
 func TestAuditCopies(t *testing.T) {
 	for name, test := range map[string]struct {
 		first  outcome // of the copy of offset 0
-		second Copy
-		want   timeline.Check
+		second CopiedRange
+		want   Check
 	}{
-		"continues after a commit":          {committed, Copy{First: 1}, ""},
-		"repeats after an abort":            {aborted, Copy{}, ""},
-		"continues after an unknown result": {undecided, Copy{First: 1}, ""},
-		"repeats after an unknown result":   {undecided, Copy{}, ""},
-		"repeats after the expiry":          {committed, Copy{MayRewind: true}, ""},
-		"records without their offset":      {committed, Copy{}, CopiedTwice},
-		"offset without its records":        {aborted, Copy{First: 1}, Lost},
+		"continues after a commit":          {committed, CopiedRange{First: 1}, ""},
+		"repeats after an abort":            {aborted, CopiedRange{}, ""},
+		"continues after an unknown result": {undecided, CopiedRange{First: 1}, ""},
+		"repeats after an unknown result":   {undecided, CopiedRange{}, ""},
+		"repeats after the expiry":          {committed, CopiedRange{MayRewind: true}, ""},
+		"records without their offset":      {committed, CopiedRange{}, CopiedTwice},
+		"offset without its records":        {aborted, CopiedRange{First: 1}, Lost},
 	} {
-		events, now := timeline.New(io.Discard), time.Now()
-		topic := New(events).NewTopic("input", Policy{Retention: Forever})
+		var got Check
+		now := time.Now()
+		topic := NewModel(func(check Check, _ string, _ ...any) { got += check }).NewTopic("input", Policy{Retention: Forever})
 		topic.Grow(1)
 		p := topic.Partitions()[0]
 		p.Acknowledged(p.Sending(Record{Timestamp: now}, &Producer{}, nil), 0)
 		test.second.Transaction, test.second.End = &Transaction{outcome: committed}, 2
-		p.AuditCopies([]Copy{{Transaction: &Transaction{outcome: test.first}, End: 1}, test.second}, now)
-		var got timeline.Check
-		for _, v := range events.Violations() {
-			got += v.Check
-		}
+		p.AuditCopies([]CopiedRange{{Transaction: &Transaction{outcome: test.first}, End: 1}, test.second}, now)
 		if got != test.want {
 			t.Errorf("%s: got %q, want %q", name, got, test.want)
 		}

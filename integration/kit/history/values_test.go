@@ -1,6 +1,7 @@
 package history
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,10 +38,11 @@ func TestEachBadHistoryIsFound(t *testing.T) {
 		{"changed-topic: kept", func(o *Observed) { o.Topics["kept"] = two }},
 		{"undeleted-topic: deleted", func(o *Observed) { o.Topics["deleted"] = two }},
 		{"unasked-topic: other", func(o *Observed) { o.Topics["other"] = two }},
-		{"lost-write: a", func(o *Observed) { delete(o.Records, Position{0, 5}) }},
-		{"inconsistent-offsets: a", func(o *Observed) { o.Records[Position{0, 5}] = "lost" }},
-		{"duplicate: b", func(o *Observed) { o.Records[Position{2, 0}] = "b" }},
-		{"unsent: c", func(o *Observed) { o.Records[Position{2, 0}] = "c" }},
+		{"lost-record: partition-0: the consumer lacks a ", func(o *Observed) { delete(o.Records, Position{0, 5}) }},
+		{"lost-record: partition-0: the consumer has lost (offset -1) in the place of a ", func(o *Observed) { o.Records[Position{0, 5}] = "lost" }},
+		{"duplicate-record: partition-1: the consumer has b ", func(o *Observed) { o.Records[Position{1, 1}] = "b" }},
+		{"altered-record: partition-2", func(o *Observed) { o.Records[Position{2, 0}] = "b" }},
+		{"altered-record: partition-2", func(o *Observed) { o.Records[Position{2, 0}] = "c" }},
 	} {
 		o := good()
 		c.bad(&o)
@@ -51,5 +53,20 @@ func TestEachBadHistoryIsFound(t *testing.T) {
 	}
 	if created, deleted, records := h.Counts(); created != 3 || deleted != 1 || records != 1 {
 		t.Errorf("got counts %d %d %d, want 3 1 1", created, deleted, records)
+	}
+}
+
+func TestOrderIsCheckedPerSenderAndPartition(t *testing.T) {
+	h, have := New(), map[Position]string{{0, 0}: "a-1", {0, 1}: "b-7", {0, 2}: "a-3", {1, 0}: "a-0", {1, 5}: "a-10"}
+	for _, value := range have {
+		h.Sent(value)
+	}
+	if got := h.CheckRecords(have); len(got) != 0 {
+		t.Errorf("valid history: got violations %q", got)
+	}
+	h.Sent("a-2")
+	have[Position{0, 3}] = "a-2"
+	if got := h.CheckRecords(have); !slices.Equal(got, []string{"reordered-records: partition-0: the consumer has a-2 (offset 3) after a-3 (offset 2)"}) {
+		t.Errorf("invalid history: got violations %q, want one reordering", got)
 	}
 }

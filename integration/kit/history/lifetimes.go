@@ -1,15 +1,11 @@
-package model
+package history
 
-import (
-	"time"
-
-	"kvorum/integration/torture/timeline"
-)
+import "time"
 
 // The checks of groups, delegation tokens and other metadata.
 const (
-	LostState    timeline.Check = "lost-state"
-	OverdueState timeline.Check = "overdue-state"
+	LostState    Check = "lost-state"
+	OverdueState Check = "overdue-state"
 )
 
 // Lifetime says when an object must exist, and when it must not. A zero time requires nothing.
@@ -19,8 +15,8 @@ type Lifetime struct{ ExistsUntil, GoneAfter time.Time }
 type Lifetimes map[string]Lifetime
 
 // Check returns the failed check for each object that is wrongly absent or present at a time.
-func (ls Lifetimes) Check(present map[string]bool, at time.Time) map[string]timeline.Check {
-	failed := map[string]timeline.Check{}
+func (ls Lifetimes) Check(present map[string]bool, at time.Time) map[string]Check {
+	failed := map[string]Check{}
 	for name, l := range ls {
 		switch {
 		case !present[name] && at.Before(l.ExistsUntil):

@@ -1,10 +1,8 @@
-package model
+package history
 
 import (
 	"fmt"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
 
 // Stored checks a record below the high watermark that may belong to an aborted transaction. The reader is named in violations.
@@ -17,7 +15,7 @@ func (p *Partition) Stored(reader string, r Record) {
 func (p *Partition) stored(reader string, r Record) *write {
 	w := p.byID[r.ID]
 	if w == nil || w.content != contentOf(r) {
-		p.model.timeline.Fail(Altered, "%s: %s has a record at offset %d that no producer sent: ID %d, key %.40q", p, reader, r.Offset, r.ID, r.Key)
+		p.model.fail(Altered, "%s: %s has a record at offset %d that no producer sent there: ID %d, key %.40q", p, reader, r.Offset, r.ID, r.Key)
 		return nil
 	}
 	p.place(reader, w, r.Offset)
@@ -37,7 +35,7 @@ func (p *Partition) consumed(reader string, r Record) *write {
 	switch {
 	case w == nil:
 	case w.outcome() == open || w.outcome() == aborted:
-		p.model.timeline.Fail(DirtyRead, "%s: %s has %v, whose transaction is not committed. %s", p, reader, w, w.transaction.omitted)
+		p.model.fail(DirtyRead, "%s: %s has %v, whose transaction is not committed. %s", p, reader, w, w.transaction.omitted)
 	case w.outcome() == undecided:
 		w.transaction.outcome = committed
 	}
@@ -61,7 +59,7 @@ func (p *Partition) omitted(reader string, w *write) {
 	evidence := fmt.Sprintf("%s: %s lacks %v", p, reader, w)
 	switch w.outcome() {
 	case committed:
-		p.model.timeline.Fail(Lost, "%s", evidence)
+		p.model.fail(Lost, "%s", evidence)
 	case open, undecided:
 		w.transaction.outcome, w.transaction.omitted = aborted, evidence
 	case aborted:
@@ -70,7 +68,7 @@ func (p *Partition) omitted(reader string, w *write) {
 
 // StartError describes a wrong log start offset.
 type StartError struct {
-	Check timeline.Check
+	Check Check
 	text  string
 }
 
@@ -112,7 +110,7 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 			continue
 		}
 		if earlier := byProducer[w.producer]; earlier != nil && earlier.id > w.id {
-			p.model.timeline.Fail(Reordered, "%s: %s has %v after %v", p, s.Reader, w, earlier)
+			p.model.fail(Reordered, "%s: %s has %v after %v", p, s.Reader, w, earlier)
 		}
 		present[r.Offset], byKey[w.key], byProducer[w.producer] = true, w, w
 	}
@@ -127,7 +125,7 @@ func (p *Partition) Audit(s Scan, now time.Time) {
 		if !p.compactable(w, now) {
 			p.omitted(s.Reader, w)
 		} else if last := byKey[w.key]; last != nil && !last.tombstone && w.outcome() == committed && !p.superseded(w) && s.Took < p.topic.tombstones {
-			p.model.timeline.Fail(Revived, "%s: %s has %v, but not the later %v", p, s.Reader, last, w)
+			p.model.fail(Revived, "%s: %s has %v, but not the later %v", p, s.Reader, last, w)
 		}
 	}
 }

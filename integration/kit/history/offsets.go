@@ -1,17 +1,27 @@
-package model
+package history
 
 import (
 	"fmt"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
 
 // The checks of committed offsets.
 const (
-	LostCommit  timeline.Check = "lost-commit"
-	CopiedTwice timeline.Check = "copied-twice"
+	LostCommit  Check = "lost-commit"
+	CopiedTwice Check = "copied-twice"
 )
+
+// CheckCommit judges the offset that a coordinator returns for a group. It must not be below the last acknowledged commit, or above the highest offset
+// that a member can have sent.
+func CheckCommit[O ~int64](fetched, acknowledged, highest O) error {
+	switch {
+	case fetched < acknowledged:
+		return fmt.Errorf("the committed offset is %d, although the commit of %d was acknowledged", fetched, acknowledged)
+	case fetched > highest:
+		return fmt.Errorf("the committed offset is %d, although no member has committed more than %d", fetched, highest)
+	}
+	return nil
+}
 
 // Commits holds the offset commits of one group for one partition. Unlike a Model, it is not safe for concurrent use.
 type Commits struct {
@@ -45,14 +55,14 @@ func (c *Commits) Check(fetched Offset) error {
 	switch inFlight, sent := c.sent[fetched]; {
 	case fetched > 0 && !sent:
 		return fmt.Errorf("no member has committed its offset %d", fetched)
-	case max(fetched, 0) < c.acknowledged && !inFlight:
-		return fmt.Errorf("its offset is %d, although the commit of %d was acknowledged", fetched, c.acknowledged)
+	case inFlight:
+		return nil
 	}
-	return nil
+	return CheckCommit(max(fetched, 0), c.acknowledged, c.highest)
 }
 
-// Copy is a transaction that has consumed the records from First up to End, has written records, and has tried to commit the offset End.
-type Copy struct {
+// CopiedRange is a transaction that has consumed the records from First up to End, has written records, and has tried to commit the offset End.
+type CopiedRange struct {
 	Transaction *Transaction
 	First, End  Offset
 	// MayRewind is true if the previous offset may have expired, and MaySkip if the leader may have lacked a prefix of its log.
@@ -61,7 +71,7 @@ type Copy struct {
 
 // AuditCopies checks that successive transactions have processed each record of the partition exactly once. Readers reveal which transactions were
 // committed, so an offset that is committed without its records leaves a gap, and the reverse leaves an overlap.
-func (p *Partition) AuditCopies(copies []Copy, now time.Time) {
+func (p *Partition) AuditCopies(copies []CopiedRange, now time.Time) {
 	var least, most Offset // the range of the committed offset
 	for _, c := range copies {
 		p.model.mu.Lock()
@@ -78,7 +88,7 @@ func (p *Partition) AuditCopies(copies []Copy, now time.Time) {
 		}
 		if most = max(most, c.End); result == committed {
 			if c.First < least {
-				p.model.timeline.Fail(CopiedTwice, "%s: a committed transaction starts at offset %d, but an earlier one has committed %d", p, c.First, least)
+				p.model.fail(CopiedTwice, "%s: the copier continues at offset %d, but a committed transaction has copied up to %d", p, c.First, least)
 			}
 			least = c.End
 		}

@@ -1,4 +1,4 @@
-package model
+package history
 
 import (
 	"slices"
@@ -51,10 +51,12 @@ func (p *Partition) Acknowledged(id ID, at Offset) {
 func (p *Partition) place(witness string, w *write, at Offset) {
 	switch other := p.byOffset[at]; {
 	case other == w:
+	case at < 0:
+		p.model.fail(Lost, "%s: %s has no offset for %v", p, witness, w)
 	case other != nil:
-		p.model.timeline.Fail(Lost, "%s: %s has %v in the place of %v", p, witness, w, other)
+		p.model.fail(Lost, "%s: %s has %v in the place of %v", p, witness, w, other)
 	case w.offset != unknownOffset:
-		p.model.timeline.Fail(Duplicated, "%s: %s has %v at offset %d", p, witness, w, at)
+		p.model.fail(Duplicated, "%s: %s has %v at offset %d", p, witness, w, at)
 	default:
 		w.offset, p.byOffset[at], p.end = at, w, max(p.end, at+1)
 		p.unplacedBytes -= w.size

@@ -1,11 +1,9 @@
-package model
+package history
 
 import (
 	"maps"
 	"testing"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
 
 func TestLifetimes(t *testing.T) {
@@ -13,7 +11,7 @@ func TestLifetimes(t *testing.T) {
 	got := Lifetimes{
 		"live": {future, future}, "lost": {future, future}, "due": {past, future}, "expired": {past, past}, "overdue": {past, past}, "unknown": {},
 	}.Check(map[string]bool{"live": true, "due": true, "overdue": true, "unknown": true}, now)
-	if want := (map[string]timeline.Check{"lost": LostState, "overdue": OverdueState}); !maps.Equal(got, want) {
+	if want := (map[string]Check{"lost": LostState, "overdue": OverdueState}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

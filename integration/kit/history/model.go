@@ -1,37 +1,40 @@
-// Package model is the torture test's account of what clients have written, what the cluster has acknowledged, and what it may have deleted.
-// Workloads report each request before they send it, and each result. Consumers and the audit report what they read, and the model judges it.
-// It shares no code with the server, and takes all times as arguments.
-package model
+// Package history is the oracle of the tests that observe a cluster through its clients. It records what the clients have sent, what the cluster has
+// acknowledged and what it may have deleted, and judges what the clients read. It uses none of the server's logic, and takes all times as arguments.
+//
+// Model has the rules for records and transactions, and applies them while the clients run. History and Transactions collect the results of a test that
+// deletes no records, and replay them into a Model at the end. Group, Commits, Owners and Shares check groups, and Lifetimes checks objects that expire.
+package history
 
 import (
 	"fmt"
 	"hash/crc32"
 	"sync"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
+
+// Check names a rule.
+type Check string
 
 // The checks of records.
 const (
-	Lost       timeline.Check = "lost-record"
-	Altered    timeline.Check = "altered-record"
-	Duplicated timeline.Check = "duplicate-record"
-	Reordered  timeline.Check = "reordered-records"
-	Revived    timeline.Check = "revived-record"
-	DirtyRead  timeline.Check = "aborted-record"
+	Lost       Check = "lost-record"
+	Altered    Check = "altered-record"
+	Duplicated Check = "duplicate-record"
+	Reordered  Check = "reordered-records"
+	Revived    Check = "revived-record"
+	DirtyRead  Check = "aborted-record"
 )
 
 // Model holds topics that can share transactions. It and all of its parts are safe for concurrent use.
 type Model struct {
-	timeline *timeline.Timeline
+	fail func(check Check, format string, args ...any)
 
 	mu     sync.Mutex
 	lastID ID
 }
 
-// New returns an empty model that reports violations to a timeline.
-func New(t *timeline.Timeline) *Model { return &Model{timeline: t} }
+// NewModel returns an empty model that calls fail for each violation.
+func NewModel(fail func(check Check, format string, args ...any)) *Model { return &Model{fail: fail} }
 
 // ID identifies a record in the whole model. IDs increase in the order in which records are sent.
 type ID int64
@@ -85,11 +88,14 @@ func (w *write) sent() time.Time { return time.UnixMilli(w.timestampMs) }
 
 // String identifies the record in a violation.
 func (w *write) String() string {
+	if w.sent().Equal(untimed) {
+		return fmt.Sprintf("%s (offset %d)", w.key, w.offset)
+	}
 	noun := "record"
 	if w.tombstone {
 		noun = "tombstone"
 	}
-	return fmt.Sprintf("%s %d (offset %d, key %s, sent at %s by %s)", noun, w.id, w.offset, w.key, timeline.Clock(w.sent()), w.producer.Name)
+	return fmt.Sprintf("%s %d (offset %d, key %s, sent at %s by %s)", noun, w.id, w.offset, w.key, w.sent().Format("15:04:05.000"), w.producer.Name)
 }
 
 func (w *write) outcome() outcome {
@@ -132,7 +138,7 @@ func (t *Transaction) Committed() {
 	t.model.mu.Lock()
 	defer t.model.mu.Unlock()
 	if t.outcome == aborted {
-		t.model.timeline.Fail(Lost, "a commit was acknowledged, but %s", t.omitted)
+		t.model.fail(Lost, "a commit was acknowledged, but %s", t.omitted)
 	}
 	t.outcome = committed
 }

@@ -1,10 +1,10 @@
-// Package history records the operations of a test's clients and their outcomes, and checks them against the final state of the cluster: no
-// acknowledged operation may be lost. The package does not depend on a cluster. Its own tests verify that it detects invalid histories.
 package history
 
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"kvorum/internal/kafka"
@@ -67,7 +67,8 @@ func (h *History) Deleted(name string, o Outcome) {
 	h.topics[name] = t
 }
 
-// Sent records that a value is about to be produced. Each value must be produced only once.
+// Sent records that a value is about to be produced. Each value must be produced only once. Values of the form sender-number must stay in
+// the order of their numbers.
 func (h *History) Sent(value string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -102,27 +103,31 @@ type Observed struct {
 	Records map[Position]string
 }
 
-// Check compares the history with the state observed on one broker and returns the violations, sorted. Violations use the names from Jepsen's queue
-// checker if it has an equivalent.
+// Check compares the history with the state observed on one broker and returns the violations, sorted.
 func (h *History) Check(o Observed) []string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	violations := slices.Concat(h.checkTopics(o.Topics), h.checkRecords(o.Records), checkOrder(o.Records))
-	slices.Sort(violations)
-	return violations
+	return slices.Sorted(slices.Values(append(h.checkTopics(o.Topics), h.CheckRecords(o.Records)...)))
 }
 
 // CheckRecords is like Check, for tests whose clients do not create topics.
 func (h *History) CheckRecords(have map[Position]string) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	violations := slices.Concat(h.checkRecords(have), checkOrder(have))
-	slices.Sort(violations)
-	return violations
+	var sent []numbered
+	for value := range h.sent {
+		s, dash := numbered{value: value, producer: value}, strings.LastIndexByte(value, '-')
+		if number, err := strconv.ParseInt(value[dash+1:], 10, 64); err == nil && dash >= 0 {
+			s.producer, s.number = value[:dash], number
+		}
+		sent = append(sent, s)
+	}
+	r := newReplay()
+	r.audit(sent, h.surviving(have), have)
+	return slices.Sorted(slices.Values(r.violations))
 }
 
-func (h *History) checkTopics(have map[string]kafka.TopicID) []string {
-	var out []string
+func (h *History) checkTopics(have map[string]kafka.TopicID) (out []string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for name, t := range h.topics {
 		id, exists := have[name]
 		switch {
@@ -137,35 +142,6 @@ func (h *History) checkTopics(have map[string]kafka.TopicID) []string {
 	for name := range have {
 		if _, requested := h.topics[name]; !requested {
 			out = append(out, fmt.Sprintf("unasked-topic: %s exists but was never created", name))
-		}
-	}
-	return out
-}
-
-func (h *History) checkRecords(have map[Position]string) []string {
-	var out []string
-	forks := h.forks(have)
-	for at, values := range h.acked {
-		got, exists := have[at]
-		fork, forked := forks[at.Partition]
-		for _, value := range values {
-			switch {
-			case !h.required(value, at):
-			case forked && at.Offset >= fork && h.sentBeforeCrash[value]: // The record is on the losing branch.
-			case !exists:
-				out = append(out, fmt.Sprintf("lost-write: %s was acknowledged at %v, but that position has no record", value, at))
-			case got != value:
-				out = append(out, fmt.Sprintf("inconsistent-offsets: %s was acknowledged at %v, but that position holds %s", value, at, got))
-			}
-		}
-	}
-	places := map[string]int{}
-	for at, value := range have {
-		if places[value]++; places[value] == 2 {
-			out = append(out, fmt.Sprintf("duplicate: %s appears more than once", value))
-		}
-		if !h.sent[value] {
-			out = append(out, fmt.Sprintf("unsent: %s is at %v but was never sent", value, at))
 		}
 	}
 	return out

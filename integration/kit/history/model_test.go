@@ -1,13 +1,10 @@
-package model
+package history
 
 import (
 	"errors"
-	"io"
 	"slices"
 	"testing"
 	"time"
-
-	"kvorum/integration/torture/timeline"
 )
 
 // story is one partition with a clock.
@@ -44,24 +41,23 @@ func (s *story) retain(r Retention, retried bool) {
 func (s *story) read(start Offset, records ...Record) {
 	s.Audit(Scan{Start: start, End: s.End(), Records: records}, s.now)
 	if wrong, ok := errors.AsType[*StartError](s.CheckStart(start, s.now)); ok {
-		s.model.timeline.Fail(wrong.Check, "%v", wrong)
+		s.model.fail(wrong.Check, "%v", wrong)
 	}
 }
 
 type verdict struct {
 	name string
-	want timeline.Check // empty if the story is valid
+	want Check // empty if the story is valid
 	play func(*story)
 }
 
 func judge(t *testing.T, policy Policy, verdicts []verdict) {
 	for _, v := range verdicts {
-		events := timeline.New(io.Discard)
-		topic := New(events).NewTopic("orders", policy)
+		var got []Check
+		topic := NewModel(func(check Check, _ string, _ ...any) { got = append(got, check) }).NewTopic("orders", policy)
 		topic.Grow(1)
 		v.play(&story{topic.Partitions()[0], time.Unix(1e9, 0), &Producer{}})
-		got := events.Violations()
-		if (len(got) == 0) != (v.want == "") || slices.ContainsFunc(got, func(found timeline.Violation) bool { return found.Check != v.want }) {
+		if (len(got) == 0) != (v.want == "") || slices.ContainsFunc(got, func(found Check) bool { return found != v.want }) {
 			t.Errorf("%s: got %v, want %q", v.name, got, v.want)
 		}
 	}
@@ -75,6 +71,7 @@ func TestRecords(t *testing.T) {
 		{"skipped", Lost, func(s *story) { s.write("a", "1"); s.Skipped("", 0, 1, s.now) }},
 		{"only read, then missing", Lost, func(s *story) { s.Consumed("", s.send(0, "a", "1", nil)); s.read(0) }},
 		{"overwritten", Lost, func(s *story) { s.write("a", "1"); s.Acknowledged(s.send(0, "a", "2", nil).ID, 0) }},
+		{"acknowledged without an offset", Lost, func(s *story) { s.Acknowledged(s.send(0, "a", "1", nil).ID, -1) }},
 		{"altered", Altered, func(s *story) { r := s.write("a", "1"); r.Value[0]++; s.Stored("", r) }},
 		{"twice", Duplicated, func(s *story) { r := s.write("a", "1"); r.Offset++; s.Consumed("", r) }},
 		{"overtaken", Reordered, func(s *story) { r := s.send(1, "a", "1", nil); s.read(0, s.write("a", "2"), r) }},
