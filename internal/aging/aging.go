@@ -2,7 +2,7 @@
 // the planted build tag can enable it. In every other build, Scale, ScaleMs and Size return their first argument.
 //
 // Wrap a constant where it is used, unless its safety depends on exceeding a timeout: timeouts and failure detection keep their real lengths. The tests
-// of integration/torture/age require a decision for each long duration.
+// of integration/torture require a decision for each long duration.
 //
 //kvorum:pure
 package aging

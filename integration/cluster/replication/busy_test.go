@@ -3,15 +3,14 @@ package replication
 import (
 	"cmp"
 	"context"
-	"errors"
 	"os"
-	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
+	"kvorum/integration/kit/process"
 	"kvorum/internal/testkit/testtier"
 )
 
@@ -32,11 +31,7 @@ func TestBusyMachineFencesNoBroker(t *testing.T) {
 	d.awaitMonitored(ctx, t)
 	writer := d.NewClient(kgo.DefaultProduceTopic("t"))
 	for range busyProcesses {
-		spin := exec.CommandContext(ctx, "sh", "-c", "while :; do :; done")
-		if err := spin.Start(); err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = errors.Join(spin.Process.Kill(), spin.Wait()) }() // Wait reports the kill as an error.
+		defer process.Start(t, process.Spec{Name: "busy loop", Path: "sh", Args: []string{"-c", "while :; do :; done"}, Log: os.DevNull}).Kill()
 	}
 	records := 0
 	for started := time.Now(); time.Since(started) < length; time.Sleep(10 * time.Millisecond) {

@@ -35,7 +35,7 @@ type Node struct {
 	// Arguments, if set, replace the arguments of the binary, which then runs in Dir.
 	Arguments []string
 
-	proc *process.Process
+	process.Service
 }
 
 // stopTimeout is how long a node may take to exit after SIGTERM.
@@ -273,15 +273,12 @@ func (n *Node) EnableMetrics(t testing.TB) (address string) {
 // Start starts `kvorum server`. Use WaitReady to wait until it serves requests.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	if n.Running() {
-		t.Fatalf("%s is already running", n)
-	}
 	arguments, dir := []string{"server", "--config", n.PropertiesFile()}, ""
 	if n.Arguments != nil {
 		arguments, dir = n.Arguments, n.Dir
 	}
 	command := slices.Concat(n.Wrap, []string{n.Binary}, arguments)
-	n.proc = process.Start(t, process.Spec{
+	n.Launch(t, process.Spec{
 		Name: n.String(), Path: command[0], Log: filepath.Join(n.Dir, "server.log"), Args: command[1:], Dir: dir,
 	})
 }
@@ -289,17 +286,7 @@ func (n *Node) Start(t testing.TB) {
 // WaitReady waits until a controller-only node responds to DescribeQuorum, or until a broker lists itself in its Metadata response.
 func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
-	peer.WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
-		if n.Client == "" {
-			_, err := peer.IsLeader(ctx, n.Address)
-			return err
-		}
-		ids, err := peer.Brokers(ctx, n.Client)
-		if err == nil && !slices.Contains(ids, n.ID) {
-			err = fmt.Errorf("%s is missing from its own metadata, which lists brokers %v", n, ids)
-		}
-		return err
-	})
+	peer.WaitReady(ctx, t, n.String(), n.Process(), peer.Serves(n.ID, n.Client, n.Address))
 }
 
 // AwaitSnapshot waits until the node writes its next metadata snapshot.
@@ -324,28 +311,13 @@ func (n *Node) AwaitSnapshot(ctx context.Context, t testing.TB) {
 	}
 }
 
-// Running reports whether the node's process is running.
-func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
-
-// Process returns the most recently started process.
-func (n *Node) Process() *process.Process { return n.proc }
-
-// Kill kills the node to simulate a crash.
-func (n *Node) Kill() { n.proc.Kill() }
-
 // Stop stops the node with SIGTERM. The test fails unless the node exits with status 0.
 func (n *Node) Stop(t testing.TB) {
 	t.Helper()
-	if err := n.proc.Stop(stopTimeout); err != nil {
+	if err := n.Process().Stop(stopTimeout); err != nil {
 		t.Errorf("stop %s: %v", n, err)
 	}
 }
-
-// Pause suspends the node's process with SIGSTOP until Resume is called.
-func (n *Node) Pause() { process.Pause(n.proc) }
-
-// Resume resumes a paused node.
-func (n *Node) Resume() { n.proc.Resume() }
 
 // Bootstrap returns the client listener of each broker.
 func Bootstrap(brokers []*Node) (addresses []string) {
@@ -359,7 +331,7 @@ func Bootstrap(brokers []*Node) (addresses []string) {
 func Logged(t testing.TB, text string, nodes ...*Node) (count int) {
 	t.Helper()
 	for _, n := range nodes {
-		log, err := os.ReadFile(n.proc.Log())
+		log, err := os.ReadFile(n.Process().Log())
 		if err != nil {
 			t.Fatal(err)
 		}

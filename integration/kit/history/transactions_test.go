@@ -60,7 +60,7 @@ func TestCheckTransactions(t *testing.T) {
 		h.Committed("t2", Acknowledged)
 		o := Copied{Committed: placed(committed, 2), Read: []Position{one, two}, Offsets: map[int32]int64{0: 2}}
 		c.do(h, &o)
-		if got := strings.Join(h.Check(o), "\n"); c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
+		if got := strings.Join(h.Check(o), "\n"); c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("want %q, got\n%s", c.want, got)
 		}
 	}

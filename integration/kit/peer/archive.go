@@ -69,7 +69,7 @@ func (k *Kit) writeArchive(t testing.TB, file string) error {
 	}
 	for ids, err := Brokers(ctx, n.Listener); err != nil || len(ids) == 0; ids, err = Brokers(ctx, n.Listener) {
 		select {
-		case <-d.done:
+		case <-d.jvm.Done():
 			return fmt.Errorf("the node exited before it was ready: %v", err)
 		case <-ctx.Done():
 			return fmt.Errorf("the node is not ready after %v: %v", archiveTimeout, err)
@@ -82,9 +82,9 @@ func (k *Kit) writeArchive(t testing.TB, file string) error {
 			return err
 		}
 	}
-	d.in.Close() // the JVM writes the archive and exits when its stdin is closed
+	d.jvm.Input.Close() // the JVM writes the archive and exits when its stdin is closed
 	select {
-	case <-d.done:
+	case <-d.jvm.Done():
 		return os.Rename(part, file)
 	case <-ctx.Done():
 		return ctx.Err()

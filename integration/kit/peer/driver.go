@@ -1,25 +1,21 @@
 package peer
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"sync"
 	"testing"
+
+	"kvorum/integration/kit/process"
 )
 
 // Driver is a JVM that runs Apache Kafka's clients and tools on command, concurrently, so that a test starts only one JVM. See java/Driver.java.
 type Driver struct {
-	kit  *Kit
-	log  string
-	in   io.WriteCloser
-	done chan struct{} // closed when the JVM's stdout is closed
+	kit *Kit
+	jvm *process.Process
 
 	mu      sync.Mutex
 	next    int64
@@ -52,59 +48,25 @@ func (k *Kit) StartDriver(t testing.TB) *Driver {
 
 func (k *Kit) startDriver(t testing.TB, jvm []string) *Driver {
 	t.Helper()
-	d := &Driver{kit: k, log: filepath.Join(t.TempDir(), "driver.log"), done: make(chan struct{}), waiting: map[int64]chan reply{}}
-	log, err := os.Create(d.log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close() // the child has its own file descriptor
-	cmd := exec.Command("java", k.javaArgsWith(jvm, "Driver")...)
-	cmd.Stderr = log
-	d.in, err = cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatalf("start the Java client: %v", err)
-	}
-	go d.read(out)
-	t.Cleanup(func() {
-		d.in.Close() // the driver exits when stdin closes, so it also exits if the test binary dies
-		_ = cmd.Process.Kill()
-		<-d.done
-		_ = cmd.Wait() // the error only reports the kill
-		if t.Failed() {
-			text, _ := os.ReadFile(d.log)
-			t.Logf("tail of driver.log:\n%s", text[max(0, len(text)-4096):])
-		}
+	d := &Driver{kit: k, waiting: map[int64]chan reply{}}
+	d.jvm = process.Start(t, process.Spec{
+		Name: "the Java client", Path: "java", Args: k.javaArgsWith(jvm, "Driver"), Log: filepath.Join(t.TempDir(), "driver.log"), OnLine: d.deliver,
 	})
 	return d
 }
 
-// read delivers each reply to the call that is waiting for it.
-func (d *Driver) read(out io.Reader) {
-	defer close(d.done)
-	lines := bufio.NewReader(out)
-	for {
-		line, err := lines.ReadBytes('\n')
-		if err != nil {
-			return
-		}
-		var r reply
-		if json.Unmarshal(line, &r) != nil {
-			continue // Apache Kafka code wrote to the real stdout
-		}
-		d.mu.Lock()
-		wait := d.waiting[r.ID]
-		delete(d.waiting, r.ID)
-		d.mu.Unlock()
-		if wait != nil {
-			wait <- r // buffered
-		}
+// deliver passes a reply to the call that is waiting for it.
+func (d *Driver) deliver(line string) {
+	var r reply
+	if json.Unmarshal([]byte(line), &r) != nil {
+		return // Apache Kafka code wrote to the real stdout.
+	}
+	d.mu.Lock()
+	wait := d.waiting[r.ID]
+	delete(d.waiting, r.ID)
+	d.mu.Unlock()
+	if wait != nil {
+		wait <- r // buffered
 	}
 }
 
@@ -127,7 +89,7 @@ func (d *Driver) Do(ctx context.Context, op string, args Args, out any) error {
 			return nil
 		}
 		return json.Unmarshal(r.Result, out)
-	case <-d.done:
+	case <-d.jvm.Done():
 		return fmt.Errorf("%s: the Java client has exited", op)
 	case <-ctx.Done():
 		return fmt.Errorf("%s: %w", op, ctx.Err())
@@ -145,7 +107,7 @@ func (d *Driver) send(command Args, wait chan reply) error {
 		return err
 	}
 	d.waiting[d.next] = wait
-	_, err = d.in.Write(append(line, '\n'))
+	_, err = d.jvm.Input.Write(append(line, '\n'))
 	return err
 }
 

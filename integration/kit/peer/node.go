@@ -48,7 +48,7 @@ type Node struct {
 	// Wrap is an optional command prefix that runs the server.
 	Wrap []string
 
-	proc *process.Process
+	process.Service
 }
 
 // readyTimeout limits the wait for a node to become ready. A JVM that shares two cores with five others needs about 30 seconds.
@@ -174,31 +174,33 @@ func (n *Node) Configure(t testing.TB) {
 // Start starts the server. Use WaitReady to wait until it serves requests.
 func (n *Node) Start(t testing.TB) {
 	t.Helper()
-	if n.proc != nil && n.proc.Running() {
-		t.Fatalf("%s is already running", n)
-	}
 	jvm := n.JVM
 	if jvm == nil {
 		jvm = n.Kit.nodeJVM()
 	}
 	command := slices.Concat(n.Wrap, []string{"java"}, n.Kit.javaArgsWith(slices.Concat(jvm, n.Options), "kafka.Kafka", n.PropertiesFile()))
-	n.proc = process.Start(t, process.Spec{Name: n.String(), Path: command[0], Log: n.LogFile(), Args: command[1:]})
+	n.Launch(t, process.Spec{Name: n.String(), Path: command[0], Log: n.LogFile(), Args: command[1:]})
 }
 
 // WaitReady waits until a broker lists itself in its Metadata response, or until a controller responds to DescribeQuorum.
 func (n *Node) WaitReady(ctx context.Context, t testing.TB) {
 	t.Helper()
-	WaitReady(ctx, t, n.String(), n.proc, func(ctx context.Context) error {
-		if n.Listener == "" {
-			_, err := IsLeader(ctx, n.Controller)
+	WaitReady(ctx, t, n.String(), n.Process(), Serves(n.ID, n.Listener, n.Controller))
+}
+
+// Serves returns the readiness check of a node of either implementation. listener is empty for a node that is only a controller.
+func Serves(id int32, listener, controller string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if listener == "" {
+			_, err := IsLeader(ctx, controller)
 			return err
 		}
-		ids, err := Brokers(ctx, n.Listener)
-		if err == nil && !slices.Contains(ids, n.ID) {
-			err = fmt.Errorf("%s is missing from its own metadata, which lists brokers %v", n, ids)
+		ids, err := Brokers(ctx, listener)
+		if err == nil && !slices.Contains(ids, id) {
+			err = fmt.Errorf("broker %d is missing from its own metadata, which lists brokers %v", id, ids)
 		}
 		return err
-	})
+	}
 }
 
 // WaitReady polls ready until it returns nil. The test fails if the process exits or readyTimeout expires first.
@@ -221,19 +223,10 @@ func WaitReady(ctx context.Context, t testing.TB, name string, p *process.Proces
 	}
 }
 
-// Running reports whether the server's process is running.
-func (n *Node) Running() bool { return n.proc != nil && n.proc.Running() }
-
-// Process returns the most recently started process.
-func (n *Node) Process() *process.Process { return n.proc }
-
-// Kill kills the server to simulate a crash.
-func (n *Node) Kill() { n.proc.Kill() }
-
 // Stop stops the server with SIGTERM, which makes a broker request a controlled shutdown. The JVM's exit status for SIGTERM, 143, is not an error.
 func (n *Node) Stop(t testing.TB) {
 	t.Helper()
-	if err := n.proc.Stop(stopTimeout); err != nil && !strings.Contains(err.Error(), "143") && !closedLogWhileLoading(n.proc.Tail()) {
+	if err := n.Process().Stop(stopTimeout); err != nil && !strings.Contains(err.Error(), "143") && !closedLogWhileLoading(n.Process().Tail()) {
 		t.Errorf("stop %s: %v", n, err)
 	}
 }
@@ -243,9 +236,3 @@ func (n *Node) Stop(t testing.TB) {
 func closedLogWhileLoading(log string) bool {
 	return strings.Contains(log, "Unhandled fault in MetadataLoader#handleCommit") && strings.Contains(log, "java.nio.channels.ClosedChannelException")
 }
-
-// Pause suspends the server's process with SIGSTOP until Resume is called.
-func (n *Node) Pause() { process.Pause(n.proc) }
-
-// Resume resumes a paused server.
-func (n *Node) Resume() { n.proc.Resume() }

@@ -1,15 +1,16 @@
 package peer
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"os/exec"
+	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
+
+	"kvorum/integration/kit/process"
 )
 
 // Program runs a Java source file to completion with the release's classpath, and returns its standard output.
@@ -35,63 +36,25 @@ const exitTimeout = time.Minute
 
 // Running is a program that runs until its standard input is closed.
 type Running struct {
-	t      testing.TB
-	cmd    *exec.Cmd
-	input  io.Closer
-	stderr strings.Builder // read only after done is closed
-	done   chan struct{}
-	once   sync.Once
+	*process.Process
+	t testing.TB
 }
 
 // Follow starts a program that runs until its standard input is closed, and calls onLine for each line of its output. The program is killed when the
 // test ends, unless Stop or Kill is called earlier.
 func Follow(t testing.TB, onLine func(line string), name string, args ...string) *Running {
 	t.Helper()
-	r := &Running{t: t, cmd: exec.Command(name, args...), done: make(chan struct{})}
-	r.cmd.Stderr = &r.stderr
-	input, err := r.cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.input = input
-	out, err := r.cmd.StdoutPipe()
-	if err == nil {
-		err = r.cmd.Start()
-	}
-	if err != nil {
-		t.Fatalf("start %s: %v", name, err)
-	}
-	go func() {
-		defer close(r.done)
-		for lines := bufio.NewScanner(out); lines.Scan(); {
-			onLine(lines.Text())
-		}
-		_ = r.cmd.Wait() // the exit status is ignored; only the output matters
-	}()
-	t.Cleanup(r.Kill)
-	return r
+	return &Running{process.Start(t, process.Spec{Name: name, Path: name, Args: args, Log: filepath.Join(t.TempDir(), "stderr"), OnLine: onLine}), t}
 }
 
-// Stop closes the program's standard input and waits for it to exit.
+// Stop closes the program's standard input and waits for it to exit. Only its output matters, so the exit status is ignored.
 func (r *Running) Stop() {
 	r.t.Helper()
-	r.input.Close()
+	r.Input.Close()
 	select {
-	case <-r.done:
+	case <-r.Done():
 	case <-time.After(exitTimeout):
-		r.t.Errorf("%s did not exit within %v after its stdin was closed", r.cmd.Path, exitTimeout)
+		r.t.Errorf("a program did not exit within %v after its stdin was closed:\n%s", exitTimeout, r.Tail())
+		r.Kill()
 	}
-	r.Kill()
-}
-
-// Kill kills the program to simulate a crash. If the test has failed, Kill logs the tail of the program's standard error.
-func (r *Running) Kill() {
-	r.once.Do(func() {
-		r.input.Close()
-		_ = r.cmd.Process.Kill() // it may have exited already
-		<-r.done
-		if text := r.stderr.String(); r.t.Failed() {
-			r.t.Logf("tail of the stderr of %s:\n%s", r.cmd.Path, text[max(0, len(text)-4096):])
-		}
-	})
 }

@@ -3,8 +3,11 @@
 package process
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
+	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,10 +29,15 @@ type Spec struct {
 	Env  []string // added to the test's environment
 	Dir  string   // working directory; empty for the test's
 	Log  string   // file to which stdout and stderr are appended
+	// OnLine, if set, receives each line of stdout instead of the log. The process then reads its stdin from Input, and Done waits for the last line.
+	OnLine func(line string)
 }
 
 // Process is a running or exited child process.
 type Process struct {
+	// Input is the stdin of a process with Spec.OnLine.
+	Input io.WriteCloser
+
 	name string
 	log  string
 	pid  int
@@ -68,24 +76,45 @@ func start(s Spec) (*Process, error) {
 	}
 	cmd := exec.Command(s.Path, s.Args...)
 	cmd.Dir, cmd.Env = s.Dir, append(os.Environ(), s.Env...)
-	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = ownGroup()
+	cmd.Stderr, cmd.SysProcAttr = log, ownGroup()
 	p := &Process{name: s.Name, log: s.Log, done: make(chan struct{})}
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()
 		defer log.Close()
-		err := cmd.Start()
+		read, err := p.connect(cmd, s.OnLine)
+		if err == nil {
+			err = cmd.Start()
+		}
 		if err == nil {
 			p.pid = cmd.Process.Pid
 		}
 		started <- err
 		if err == nil {
+			read()
 			p.err = cmd.Wait()
 			close(p.done)
 		}
 	}()
 	return p, <-started
+}
+
+// connect sets the command's stdin and stdout. read returns when the output has ended, which must precede Wait.
+func (p *Process) connect(cmd *exec.Cmd, onLine func(string)) (read func(), err error) {
+	if onLine == nil {
+		cmd.Stdout = cmd.Stderr
+		return func() {}, nil
+	}
+	if p.Input, err = cmd.StdinPipe(); err != nil {
+		return nil, err
+	}
+	out, err := cmd.StdoutPipe()
+	return func() {
+		lines := bufio.NewScanner(out)
+		for lines.Buffer(nil, math.MaxInt); lines.Scan(); {
+			onLine(lines.Text())
+		}
+	}, err
 }
 
 // Done returns a channel that is closed when the process has exited.

@@ -1,4 +1,4 @@
-package age
+package torture
 
 import (
 	"go/ast"
@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"kvorum/config"
+	"kvorum/integration/torture/age"
 	"kvorum/internal/testkit/testrepo"
 )
 
@@ -53,7 +54,7 @@ func checkInventory(t *testing.T, file string, names []string, remedy string) {
 
 func TestEveryConfigIsScaledOrExempt(t *testing.T) {
 	t.Parallel()
-	scaled := Properties(allFeatures)
+	scaled := age.Properties(allFeatures)
 	for name, value := range scaled {
 		if strings.HasPrefix(name, "rsm.config.") || strings.HasPrefix(name, "rlmm.config.") {
 			continue // The registry does not list the configs of the tiered storage plugins.
@@ -71,7 +72,7 @@ func TestEveryConfigIsScaledOrExempt(t *testing.T) {
 			names = append(names, key.Name)
 		}
 	}
-	checkInventory(t, "testdata/configs.txt", names, "scale it in Properties")
+	checkInventory(t, "age/testdata/configs.txt", names, "scale it in age.Properties")
 }
 
 func TestEveryTimerIsListed(t *testing.T) {
@@ -97,7 +98,7 @@ func TestEveryTimerIsListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(found.timed)), func(name string) bool { return found.scaled[name] })
-	checkInventory(t, "testdata/timers.txt", names, "use aging.Scale if it is an age")
+	checkInventory(t, "age/testdata/timers.txt", names, "use aging.Scale if it is an age")
 }
 
 // timerScan collects top-level declarations, as directory:name.

@@ -1,6 +1,10 @@
-package printed
+package kit
 
-import "testing"
+import (
+	"testing"
+
+	"kvorum/integration/kit/printed"
+)
 
 func TestNormalise(t *testing.T) {
 	for _, c := range []struct{ in, want string }{
@@ -21,7 +25,7 @@ func TestNormalise(t *testing.T) {
 		{`"[[bootstrap-server], [config]]" and [alter]`, `"[[config], [bootstrap-server]]" and [alter]`},
 		{"trailing \t\nblanks  ", "trailing\nblanks"},
 	} {
-		if got := Normalize(c.in); got != c.want {
+		if got := printed.Normalize(c.in); got != c.want {
 			t.Errorf("Normalise(%q) = %q, want %q", c.in, got, c.want)
 		}
 	}
@@ -38,7 +42,7 @@ func TestReplication(t *testing.T) {
 <controller> <id> <offset> <lag> <time> <time> Follower
 <controller> <id> <offset> <lag> <time> <time> Leader
 `
-	if got := Replication(in); got != want {
+	if got := printed.Replication(in); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
@@ -46,10 +50,10 @@ func TestReplication(t *testing.T) {
 func TestResources(t *testing.T) {
 	in := "Current ACLs for resource `B`:\n \t(z)\n\t(a)\n\nCurrent ACLs for resource `A`:\n\t(x)\n\n"
 	want := "Current ACLs for resource `A`:\n (x)\nCurrent ACLs for resource `B`:\n (a)\n (z)\n"
-	if got := Resources(in); got != want {
+	if got := printed.Resources(in); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if got, want := Resources("Adding ACLs for resource `A`:\n\t(x)\n\n"+in), "Adding ACLs for resource `A`:\n (x)\n"; got != want {
+	if got, want := printed.Resources("Adding ACLs for resource `A`:\n\t(x)\n\n"+in), "Adding ACLs for resource `A`:\n (x)\n"; got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -1,9 +1,11 @@
-package process_test
+package kit
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -53,6 +55,20 @@ func TestKillReachesTheGroup(t *testing.T) {
 		t.Error("Running returned true for a killed process")
 	}
 	p.Signal(syscall.SIGKILL) // signaling an exited process is a no-op
+}
+
+func TestOnLineReceivesAllOutputBeforeDone(t *testing.T) {
+	var got []string
+	p := process.Start(t, process.Spec{
+		Name: "shell", Path: "/bin/sh", Args: []string{"-c", "cat; echo logged >&2; printf last"}, Log: filepath.Join(t.TempDir(), "shell.log"),
+		OnLine: func(line string) { got = append(got, line) },
+	})
+	long := strings.Repeat("x", 1<<20)
+	_, err := fmt.Fprintln(p.Input, long)
+	must(t, errors.Join(err, p.Input.Close(), p.Err()))
+	if !slices.Equal(got, []string{long, "last"}) || p.Tail() != "logged\n" {
+		t.Errorf("got the lines %.20q and the log %q", got, p.Tail())
+	}
 }
 
 func TestTailBeginsWithAWholeLine(t *testing.T) {

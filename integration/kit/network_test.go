@@ -1,4 +1,4 @@
-package network
+package kit
 
 import (
 	"errors"
@@ -7,10 +7,12 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"kvorum/integration/kit/network"
 )
 
 // probe connects from the test to a closed port on a host. The connection is refused if packets flow in both directions, and times out otherwise.
-func probe(t *testing.T, n *Network, host int) (rejected bool) {
+func probe(t *testing.T, n *network.Network, host int) (rejected bool) {
 	t.Helper()
 	conn, err := net.DialTimeout("tcp", n.Address(host)+":9", 500*time.Millisecond)
 	timeout := net.Error(nil)
@@ -27,7 +29,7 @@ func probe(t *testing.T, n *Network, host int) (rejected bool) {
 }
 
 // reaches retries probe until the connection is refused, because a single probe may time out on a busy machine.
-func reaches(t *testing.T, n *Network, host int) bool {
+func reaches(t *testing.T, n *network.Network, host int) bool {
 	t.Helper()
 	for range 20 {
 		if probe(t, n, host) {
@@ -39,8 +41,8 @@ func reaches(t *testing.T, n *Network, host int) bool {
 
 // TestCut checks that a cut in either direction blocks connections between two hosts and does not affect other hosts.
 func TestCut(t *testing.T) {
-	n := New(t, 2)
-	for _, cut := range [][2]int{{Outside, 0}, {0, Outside}} {
+	n := network.New(t, 2)
+	for _, cut := range [][2]int{{network.Outside, 0}, {0, network.Outside}} {
 		if !reaches(t, n, 0) || !reaches(t, n, 1) {
 			t.Fatal("hosts are unreachable before the cut")
 		}

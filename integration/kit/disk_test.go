@@ -1,6 +1,6 @@
 //go:build linux
 
-package disk
+package kit
 
 import (
 	"errors"
@@ -9,29 +9,33 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"kvorum/integration/kit/disk"
 )
 
-func writeTo(m *Image) error {
-	return os.WriteFile(filepath.Join(m.dir, "file"), make([]byte, 1<<20), 0o600)
+func writeTo(dir string) error {
+	return os.WriteFile(filepath.Join(dir, "file"), make([]byte, 1<<20), 0o600)
 }
 
 func TestFullImageRejectsWrites(t *testing.T) {
-	m := MountImage(t, t.TempDir())
+	dir := t.TempDir()
+	m := disk.MountImage(t, dir)
 	m.Fill()
-	if err := writeTo(m); !errors.Is(err, syscall.ENOSPC) {
+	if err := writeTo(dir); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("write to a full image: got %v, want ENOSPC", err)
 	}
 	m.Free()
-	if err := writeTo(m); err != nil {
+	if err := writeTo(dir); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestFrozenImageBlocksWritesUntilTheTestEnds(t *testing.T) {
-	m := MountImage(t, t.TempDir())
-	Freeze(m)
+	dir := t.TempDir()
+	m := disk.MountImage(t, dir)
+	disk.Freeze(m)
 	written := make(chan error, 1)
-	go func() { written <- writeTo(m) }()
+	go func() { written <- writeTo(dir) }()
 	select {
 	case err := <-written:
 		t.Fatalf("a write to a frozen image returned %v", err)

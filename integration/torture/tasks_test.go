@@ -1,4 +1,4 @@
-package age
+package torture
 
 import (
 	"fmt"
@@ -6,10 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"kvorum/integration/torture/age"
 	"kvorum/internal/periodic"
 )
 
-var allFeatures = Features{Tiered: true, Flushed: true, Balancer: true, Mirror: true, Hooks: true}
+var allFeatures = age.Features{Tiered: true, Flushed: true, Balancer: true, Mirror: true, Hooks: true}
 
 // scrape returns the metrics of a broker that has completed every task n times.
 func scrape(n float64) map[string]float64 {
@@ -24,9 +25,9 @@ func scrape(n float64) map[string]float64 {
 
 func TestLongRunRequiresEveryTask(t *testing.T) {
 	t.Parallel()
-	var idle, unobserved Tasks
+	var idle, unobserved age.Tasks
 	idle.Observe(scrape(0))
-	for _, seen := range []Tasks{idle, unobserved} {
+	for _, seen := range []age.Tasks{idle, unobserved} {
 		missing := seen.Incomplete(allFeatures, 20*time.Minute)
 		for k := range periodic.Tasks {
 			if k.String() == "" || !slices.Contains(missing, k.String()) {
@@ -38,7 +39,7 @@ func TestLongRunRequiresEveryTask(t *testing.T) {
 
 func TestCompletionSurvivesRestart(t *testing.T) {
 	t.Parallel()
-	var seen Tasks
+	var seen age.Tasks
 	seen.Observe(scrape(1))
 	seen.Observe(scrape(0))
 	if missing := seen.Incomplete(allFeatures, time.Hour); missing != nil {
@@ -48,9 +49,9 @@ func TestCompletionSurvivesRestart(t *testing.T) {
 
 func TestOldBinaryOwesOnlyWhatItReports(t *testing.T) {
 	t.Parallel()
-	var seen Tasks
+	var seen age.Tasks
 	seen.Observe(map[string]float64{"go_goroutines": 1})
-	if missing := seen.Incomplete(Features{Tiered: true}, time.Hour); !slices.Equal(missing, []string{"offset_expiry", "remote_copy"}) {
+	if missing := seen.Incomplete(age.Features{Tiered: true}, time.Hour); !slices.Equal(missing, []string{"offset_expiry", "remote_copy"}) {
 		t.Errorf("incomplete: %v", missing)
 	}
 }

@@ -1,4 +1,4 @@
-package loopback_test
+package kit
 
 import (
 	"net"

@@ -1,13 +1,15 @@
-package manual
+package kit
 
 import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"kvorum/integration/kit/manual"
 )
 
 func TestParseFindsIndentedAndFencedCommands(t *testing.T) {
-	page := Parse(strings.Join([]string{
+	page := manual.Parse(strings.Join([]string{
 		"## First", "",
 		"    kvorum one   # a comment",
 		`    kvorum two \`,
@@ -18,15 +20,15 @@ func TestParseFindsIndentedAndFencedCommands(t *testing.T) {
 		"### Second",
 		"```sh", "# only a comment", "kvorum four", "```",
 	}, "\n"))
-	want := Page{
-		{"First", []Command{{"kvorum one", "a comment"}, {"kvorum two --flag", ""}}},
-		{"First", []Command{{"kvorum three", ""}}},
-		{"Second", []Command{{"kvorum four", ""}}},
+	want := manual.Page{
+		{Heading: "First", Commands: []manual.Command{{Line: "kvorum one", Comment: "a comment"}, {Line: "kvorum two --flag"}}},
+		{Heading: "First", Commands: []manual.Command{{Line: "kvorum three"}}},
+		{Heading: "Second", Commands: []manual.Command{{Line: "kvorum four"}}},
 	}
 	if !reflect.DeepEqual(page, want) {
 		t.Errorf("got %q, want %q", page, want)
 	}
-	if got := page.Section(t, "Second"); !reflect.DeepEqual(got, []Block(want[2:])) {
+	if got := page.Section(t, "Second"); !reflect.DeepEqual(got, []manual.Block(want[2:])) {
 		t.Errorf("unexpected second section %q", got)
 	}
 }
