@@ -77,7 +77,7 @@ func TestEveryConfigIsScaledOrExempt(t *testing.T) {
 
 func TestEveryTimerIsListed(t *testing.T) {
 	t.Parallel()
-	notServer := regexp.MustCompile(`^(admin|cmd|console|deploy|docs|integration|internal/(lint|slowlink))$|(^|/)(test\w*|\w*test|\.\w+)$`)
+	notServer := regexp.MustCompile(`^(admin|cmd|console|deploy|docs|integration|internal/tools)$|(^|/)(test\w*|\w*test|\.\w+)$`)
 	found := timerScan{map[string]bool{}, map[string]bool{}}
 	err := fs.WalkDir(os.DirFS(testrepo.Path()), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
