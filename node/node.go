@@ -24,6 +24,7 @@ import (
 	"kvorum/listener/meter"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/security/link"
+	_ "kvorum/security/mskiam" // A mirror can authenticate to its source with AWS IAM.
 )
 
 // Options configures how a node runs.

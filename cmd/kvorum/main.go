@@ -57,6 +57,7 @@ import (
 	"kvorum/cmd/kvorum/internal/server"
 	"kvorum/config/external"
 	"kvorum/node"
+	_ "kvorum/security/mskiam" // Every command can authenticate with AWS IAM.
 )
 
 // restartProcess is the result of run for a node that needs a new process. It is never an exit status.

@@ -1,5 +1,6 @@
 // Package login configures how a client connects to a secured cluster, with TLS and with SASL authentication by password, token, Kerberos or
-// AWS IAM. It reads the same client properties as Apache Kafka's tools (--command-config).
+// AWS IAM. It reads the same client properties as Apache Kafka's tools (--command-config). IAM authentication requires an import of
+// [kvorum/security/mskiam].
 package login
 
 import (
@@ -19,7 +20,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/reload"
 	"kvorum/security/expiry"
-	"kvorum/security/mskiam"
 	"kvorum/security/stores"
 )
 
@@ -98,7 +98,7 @@ func FromProperties(properties map[string]string) (*Settings, error) {
 			return nil, err
 		}
 	}
-	if protocol == kafka.SASLPlaintext && mskiam.Selected(p) {
+	if protocol == kafka.SASLPlaintext && selectsIAM(p) {
 		return nil, fmt.Errorf("IAM authentication requires TLS, because a signed request can be replayed; set security.protocol=%s", kafka.SASLSSL)
 	}
 	if protocol == kafka.SASLPlaintext || protocol == kafka.SASLSSL {
@@ -193,10 +193,10 @@ func content(p map[string]string, file, inline string) (text []byte, from string
 
 // mechanism builds the SASL mechanism from the sasl.* properties.
 func mechanism(p map[string]string) (sasl.Mechanism, error) {
-	name, mechanisms := strings.TrimSpace(p["sasl.mechanism"]), append(config.SASLMechanisms(), mskiam.Name)
+	name, mechanisms := strings.TrimSpace(p["sasl.mechanism"]), append(config.SASLMechanisms(), IAMMechanism)
 	switch {
-	case mskiam.Selected(p):
-		return mskiam.New(p)
+	case selectsIAM(p):
+		return iamFromProperties(p)
 	case name == "" && !strings.Contains(p["sasl.jaas.config"], "Krb5LoginModule"):
 		return nil, fmt.Errorf("sasl.mechanism is not set, which means Kerberos (GSSAPI); set it to one of %s", strings.Join(mechanisms, ", "))
 	case name != "" && !slices.Contains(mechanisms, name):

@@ -1,5 +1,9 @@
 // Package mskiam implements the client side of Amazon MSK's IAM authentication, for package login. The client presigns a request with its AWS
 // credentials, and sends the request as a SASL message. The AWS SDK finds the credentials and computes the signature.
+//
+// Import the package to enable IAM authentication in [login.FromProperties]:
+//
+//	import _ "kvorum/security/mskiam"
 package mskiam
 
 import (
@@ -8,7 +12,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -25,10 +28,8 @@ import (
 	"kvorum/config"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/security/awscreds"
+	"kvorum/security/login"
 )
-
-// Name is the name of MSK's own SASL mechanism. MSK also accepts a presigned request as an OAUTHBEARER token.
-const Name = "AWS_MSK_IAM"
 
 const (
 	payloadVersion = "2020_10_22"
@@ -41,8 +42,9 @@ const (
 	maxResponseBytes = 256 << 10
 )
 
-// ErrSigning means that the client could not sign a request, because it has no AWS credentials or no region.
-var ErrSigning = errors.New("cannot sign the IAM authentication request")
+func init() {
+	login.RegisterIAM(func(properties map[string]string) (sasl.Mechanism, error) { return New(properties) })
+}
 
 // Mechanism is a SASL mechanism that signs a new request for each authentication. It is safe for concurrent use.
 type Mechanism struct {
@@ -50,7 +52,7 @@ type Mechanism struct {
 	cache *cache
 }
 
-// New returns the mechanism for client properties that Selected accepts. It does not look for credentials before the first authentication.
+// New returns the mechanism for client properties that specify IAM authentication. It does not look for credentials before the first authentication.
 func New(properties map[string]string) (*Mechanism, error) {
 	o, err := parseOptions(properties["sasl.jaas.config"])
 	if err != nil {
@@ -70,7 +72,7 @@ func (m *Mechanism) Authenticate(ctx context.Context, host string) (sasl.Session
 	signed, err := m.presign(ctx, host)
 	if err != nil {
 		// The cause is not wrapped, because callers would report a network error of a credential source as an error of the broker.
-		return nil, nil, fmt.Errorf("%w: %s", ErrSigning, err.Error())
+		return nil, nil, fmt.Errorf("%w: %s", login.ErrIAMSigning, err.Error())
 	}
 	if m.name == config.OAuthBearer {
 		token := base64.RawURLEncoding.EncodeToString([]byte(signed.String() + "&User-Agent=" + clientName))

@@ -13,6 +13,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/testkit/testaws"
 	"kvorum/security/awscreds"
+	"kvorum/security/login"
 )
 
 const (
@@ -87,7 +88,7 @@ func TestCredentialSources(t *testing.T) {
 			for name, value := range c.env {
 				t.Setenv(name, value)
 			}
-			for name, host := range map[string]string{Name: broker, config.OAuthBearer: "kafka.us-east-2.amazonaws.com"} {
+			for name, host := range map[string]string{login.IAMMechanism: broker, config.OAuthBearer: "kafka.us-east-2.amazonaws.com"} {
 				m, err := withOptions(name, c.options)
 				if err != nil {
 					t.Fatal(err)
@@ -113,7 +114,7 @@ func TestRegion(t *testing.T) {
 		{"b.prod-kafka-1.example", "", testaws.Region},
 	} {
 		t.Setenv("AWS_REGION", c.configured)
-		m, _ := withOptions(Name, "")
+		m, _ := withOptions(login.IAMMechanism, "")
 		if got := sign(t, m, c.host).Region; got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
@@ -128,9 +129,9 @@ func TestSigningErrors(t *testing.T) {
 		"": "set AWS_REGION", "awsProfileName=missing": "missing", "awsProfileName=broken": "credential_process",
 		`awsRoleArn="` + roles + `forbidden"`: "AccessDenied", "awsProfileName=empty": "has no credentials",
 	} {
-		m, _ := withOptions(Name, options)
+		m, _ := withOptions(login.IAMMechanism, options)
 		_, _, err := m.Authenticate(t.Context(), "localhost")
-		if !errors.Is(err, ErrSigning) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "top-secret") {
+		if !errors.Is(err, login.ErrIAMSigning) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "top-secret") {
 			t.Errorf("%s: got %v, want %q and no secret", options, err, want)
 		}
 	}
@@ -150,7 +151,7 @@ func TestInvalidOptions(t *testing.T) {
 func TestRotatedFileIsReadAgain(t *testing.T) {
 	a := testaws.Isolate(t)
 	synctest.Test(t, func(t *testing.T) {
-		m, _ := withOptions(Name, "awsProfileName=rotated")
+		m, _ := withOptions(login.IAMMechanism, "awsProfileName=rotated")
 		for _, keyID := range []string{"first", "second"} {
 			a.Write("credentials", profile("rotated", keyID))
 			if got := sign(t, m, broker).KeyID; got != keyID {
@@ -161,7 +162,7 @@ func TestRotatedFileIsReadAgain(t *testing.T) {
 		a.Write("credentials", "")
 		sign(t, m, broker)
 		time.Sleep(staticLifetime)
-		if _, _, err := m.Authenticate(t.Context(), broker); !errors.Is(err, ErrSigning) {
+		if _, _, err := m.Authenticate(t.Context(), broker); !errors.Is(err, login.ErrIAMSigning) {
 			t.Errorf("got %v after the profile was removed", err)
 		}
 	})

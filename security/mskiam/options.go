@@ -8,27 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/config"
 	"kvorum/config/jaas"
 	"kvorum/security/awscreds"
 )
-
-// The callback handlers of AWS's Java library, without their package, which applications often relocate.
-const (
-	clientHandler = ".IAMClientCallbackHandler"
-	bearerHandler = ".IAMOAuthBearerLoginCallbackHandler"
-)
-
-// Selected reports whether trimmed client properties specify IAM authentication.
-func Selected(properties map[string]string) bool {
-	mechanism := properties["sasl.mechanism"]
-	return mechanism == Name || mechanism == config.OAuthBearer && strings.HasSuffix(properties["sasl.login.callback.handler.class"], bearerHandler)
-}
-
-// IsHandler reports whether a Java class is one of the callback handlers that this package replaces.
-func IsHandler(class string) bool {
-	return strings.HasSuffix(class, clientHandler) || strings.HasSuffix(class, bearerHandler)
-}
 
 // options holds the JAAS options that select an identity.
 type options struct {
@@ -50,7 +32,7 @@ func parseOptions(entry string) (o options, err error) {
 	if entry == "" {
 		return o, nil
 	}
-	login, err := jaas.Parse(entry)
+	line, err := jaas.Parse(entry)
 	if err != nil {
 		return o, err
 	}
@@ -59,9 +41,9 @@ func parseOptions(entry string) (o options, err error) {
 		"awsStsRegion": &o.stsRegion, "awsShouldUseFips": &o.fips,
 		"awsRoleAccessKeyId": &o.accessKeyID, "awsRoleSecretAccessKey": &o.secretAccessKey, "awsRoleSessionToken": &o.sessionToken,
 	}
-	for _, name := range slices.Sorted(maps.Keys(login.Options)) {
+	for _, name := range slices.Sorted(maps.Keys(line.Options)) {
 		if field := fields[name]; field != nil {
-			*field = login.Options[name]
+			*field = line.Options[name]
 		} else if !slices.Contains(ignoredOptions, name) {
 			return o, fmt.Errorf("IAM authentication does not support the option %.50q; use %s", name, strings.Join(slices.Sorted(maps.Keys(fields)), ", "))
 		}

@@ -15,7 +15,6 @@ import (
 
 	"kvorum/config"
 	"kvorum/security/login"
-	"kvorum/security/mskiam"
 )
 
 // credentialError is a failure of the client's side of SASL. The node has responded, so a network error in it is about an identity provider or a KDC.
@@ -37,9 +36,8 @@ func (e *credentialError) Unwrap() error { return e.cause }
 
 func (e *credentialError) remedy() string {
 	const endpoint = "sasl.oauthbearer.token.endpoint.url"
-	_, iam := e.mechanism.(*mskiam.Mechanism)
 	switch name := e.mechanism.Name(); {
-	case iam:
+	case login.IsIAM(e.mechanism):
 		return "check that the source of the AWS credentials is reachable"
 	case name == config.OAuthBearer && errors.As(e.cause, new(*login.PermanentError)):
 		return "check the OAuth client ID, client secret and scope, and " + endpoint
@@ -76,7 +74,7 @@ func (m trackedMechanism) Authenticate(ctx context.Context, host string) (_ sasl
 
 // mark leaves the errors unchanged that already describe an authentication failure.
 func (m trackedMechanism) mark(err error) error {
-	if err == nil || errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, mskiam.ErrSigning) {
+	if err == nil || errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, login.ErrIAMSigning) {
 		return err
 	}
 	return &credentialError{m.Mechanism, err}
@@ -98,7 +96,7 @@ func (s trackedSession) Challenge(challenge []byte) (bool, []byte, error) {
 func credentialsFailure(addresses []string, failed []error) error {
 	var found *credentialError
 	for _, err := range failed {
-		if errors.Is(err, mskiam.ErrSigning) {
+		if errors.Is(err, login.ErrIAMSigning) {
 			return err
 		}
 		if e, ok := errors.AsType[*credentialError](err); ok && (found == nil || errors.Is(found, errCredentialsPending)) {

@@ -13,7 +13,7 @@ import (
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/security"
-	"kvorum/security/mskiam"
+	"kvorum/security/login"
 )
 
 // denyWrites returns the ACLs that deny all principals to write to the topics.
@@ -58,7 +58,7 @@ func (d *denial) plan(ctx context.Context, source connection.Cluster, topics []s
 	if len(topics) == 0 {
 		return nil
 	}
-	if _, iam := conn.Of(source).Access.Security.SASL().(*mskiam.Mechanism); iam {
+	if login.IsIAM(conn.Of(source).Access.Security.SASL()) {
 		return errors.New("deny writes at the source: ACLs do not apply to IAM identities; remove kafka-cluster:WriteData from the producers' policies instead")
 	}
 	existing, err := security.ACLs(ctx, source, security.ACL{ACLResource: security.ACLResource{Type: kmsg.ACLResourceTypeTopic}})

@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"kvorum/security/mskiam"
+	"kvorum/security/login"
 )
 
 const awsHostsConfig = "kvorum.mirror.aws.hosts"
@@ -14,7 +14,7 @@ const awsHostsConfig = "kvorum.mirror.aws.hosts"
 // mirror chooses the bootstrap servers, and those choose the other brokers. Each of them receives the access key ID and the session token of this broker,
 // with a signature that it could replay to an MSK cluster.
 func (id *identity) checkIAMHost(static map[string]string, host string) error {
-	if _, iam := id.settings.SASL().(*mskiam.Mechanism); !iam {
+	if !login.IsIAM(id.settings.SASL()) {
 		return nil
 	}
 	// An IPv6 address can end with any text as its zone, as in ::1%.example.com, and must not pass for a name.

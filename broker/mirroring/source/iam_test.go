@@ -5,6 +5,7 @@ import (
 
 	"kvorum/internal/testkit/testaws"
 	"kvorum/protocol/mirror"
+	_ "kvorum/security/mskiam" // In a broker, package node enables IAM authentication.
 )
 
 func TestIAMIsLimitedToListedHosts(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testkit/testaws"
 	"kvorum/internal/testkit/testtier"
+	"kvorum/security/login"
 	"kvorum/security/mskiam"
 )
 
@@ -33,7 +34,7 @@ func TestIAMRequestsMatchAWSLibrary(t *testing.T) {
 		t.Fatal(err)
 	}
 	payload, token, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	for name, theirs := range map[string]string{mskiam.Name: payload, config.OAuthBearer: token} {
+	for name, theirs := range map[string]string{login.IAMMechanism: payload, config.OAuthBearer: token} {
 		m, err := mskiam.New(map[string]string{"sasl.mechanism": name})
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,6 @@ import (
 	"kvorum/internal/bounded/readall"
 	"kvorum/protocol/mirror"
 	"kvorum/security/login"
-	"kvorum/security/mskiam"
 	"kvorum/security/stores"
 )
 
@@ -91,7 +90,7 @@ func credentialsOf(properties map[string]string) (_ mirror.Credentials, ignored 
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if mirror.IsCredential(name) {
 			credentials[name] = all[name]
-		} else if strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") && !mskiam.IsHandler(all[name]) {
+		} else if strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") && !login.IsIAMHandler(all[name]) {
 			ignored = append(ignored, name)
 		}
 	}

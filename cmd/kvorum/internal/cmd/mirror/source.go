@@ -16,7 +16,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/profiles"
 	"kvorum/config"
-	"kvorum/security/mskiam"
+	"kvorum/security/login"
 )
 
 // sourceFlags select the source cluster and the credentials for it. The destination's credentials are never used for the source.
@@ -79,7 +79,7 @@ func (f *sourceFlags) connect(ctx context.Context, cmd *cobra.Command, flags *co
 		return nil, err
 	}
 	// Another principal may have chosen the mirror's addresses.
-	if iam, ok := security.SASL().(*mskiam.Mechanism); ok && iam.Name() == config.OAuthBearer && len(brokers) == 0 {
+	if mechanism := security.SASL(); login.IsIAM(mechanism) && mechanism.Name() == config.OAuthBearer && len(brokers) == 0 {
 		return nil, errors.New("an IAM token for OAUTHBEARER is valid for every MSK cluster in the region, so the command sends it only to a source that " +
 			"you specify; add --source or --source-profile")
 	}
