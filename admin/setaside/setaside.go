@@ -10,7 +10,7 @@ import (
 	"kvorum/admin/cluster"
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/broker/storage"
+	"kvorum/broker/deletion"
 	"kvorum/protocol"
 )
 
@@ -18,7 +18,7 @@ import (
 // Copies with the same ID hold the same records.
 type Entry struct {
 	Broker int32 `json:"broker"`
-	storage.SetAside
+	deletion.SetAside
 
 	address string
 }
@@ -47,7 +47,7 @@ func list(ctx context.Context, c *conn.Cluster, action protocol.SetAsideAction, 
 	}
 	copies, failures := make([][]Entry, len(brokers)), make([]error, len(brokers))
 	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
-		var found []storage.SetAside
+		var found []deletion.SetAside
 		found, failures[i] = conn.SetAsideOn(ctx, c, b.Address(), action)
 		for _, a := range found {
 			copies[i] = append(copies[i], Entry{Broker: b.ID, SetAside: a, address: b.Address()})

@@ -8,7 +8,6 @@ import (
 
 	"kvorum/admin/setaside"
 	"kvorum/broker/deletion"
-	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 )
 
@@ -25,8 +24,8 @@ func TestAdoptionReportsAnExistingTopicBeforeMissingLogs(t *testing.T) {
 		{"an internal topic was created again", kafka.OffsetsTopic, other, "an internal topic cannot be replaced"},
 		{"another topic has the name", "orders", other, "no broker has a log of partition 0"},
 	} {
-		stray := setaside.Entry{Broker: 1, SetAside: storage.SetAside{
-			Topic: c.topic, TopicID: lost, Partition: 2, Stray: &storage.StrayDetails{Stray: deletion.Stray{Reason: deletion.StrayUnassigned}},
+		stray := setaside.Entry{Broker: 1, SetAside: deletion.SetAside{
+			Topic: c.topic, TopicID: lost, Partition: 2, Stray: &deletion.StrayDetails{Stray: deletion.Stray{Reason: deletion.StrayUnassigned}},
 		}}
 		existing := kadm.TopicDetails{c.topic: {Topic: c.topic, ID: kadm.TopicID(c.existing)}}
 		if _, err := planAdoption([]setaside.Entry{stray}, []int32{1}, existing, c.topic, Adoption{}); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -15,7 +15,7 @@ import (
 	"kvorum/admin/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
-	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/deletion"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -49,7 +49,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 	if err != nil {
 		return nil, err
 	}
-	retained, failed := make([][]logdirs.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
+	retained, failed := make([][]deletion.RetainedLog, len(described.Brokers)), make([]error, len(described.Brokers))
 	var group errgroup.Group
 	group.SetLimit(conn.NodeConcurrency)
 	for i, b := range described.Brokers {
@@ -106,7 +106,7 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 // maxRetainedPartitions is the largest partition count that is accepted from a broker's report.
 const maxRetainedPartitions = 200_000
 
-func (k *retainedTopics) add(broker kafka.BrokerID, logs []logdirs.RetainedLog) {
+func (k *retainedTopics) add(broker kafka.BrokerID, logs []deletion.RetainedLog) {
 	byID := map[kafka.TopicID]*DeletedTopic{}
 	for _, t := range k.topics {
 		byID[t.ID] = t

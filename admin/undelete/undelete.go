@@ -20,7 +20,7 @@ import (
 	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/topics"
 	"kvorum/admin/transactions"
-	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/deletion"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -45,7 +45,7 @@ type DeletedTopic struct {
 
 type retainedLog struct {
 	broker kafka.BrokerID
-	logdirs.RetainedLog
+	deletion.RetainedLog
 }
 
 // end returns the log end offset, as far as the broker knew it. For a log that the broker had not opened since startup, that is the recovery point or

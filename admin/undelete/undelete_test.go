@@ -5,54 +5,54 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 )
 
 // TestRestoredISR checks that a replica rejoins the ISR only if it was in sync and its log is retained and fsynced.
 func TestRestoredISR(t *testing.T) {
 	id := kafka.TopicID{1}
-	log := func(change func(*logdirs.RetainedLog)) logdirs.RetainedLog {
-		k := logdirs.RetainedLog{
+	log := func(change func(*deletion.RetainedLog)) deletion.RetainedLog {
+		k := deletion.RetainedLog{
 			Topic: "a", TopicID: id, Partitions: 1, Replicas: []kafka.BrokerID{1, 2, 3}, ISR: []kafka.BrokerID{1, 2},
 			LeaderEpoch: 4, PartitionEpoch: 7, LogEnd: 10, Synced: true,
 		}
 		change(&k)
 		return k
 	}
-	whole := log(func(*logdirs.RetainedLog) {})
+	whole := log(func(*deletion.RetainedLog) {})
 	for _, c := range []struct {
 		name       string
-		kept       map[kafka.BrokerID]logdirs.RetainedLog
+		kept       map[kafka.BrokerID]deletion.RetainedLog
 		registered []kafka.BrokerID
 		accept     bool
 		replicas   []kafka.BrokerID
 		isr        []kafka.BrokerID
 		wantErr    string
 	}{
-		{"all", map[kafka.BrokerID]logdirs.RetainedLog{1: whole, 2: whole, 3: whole}, []kafka.BrokerID{1, 2, 3}, false,
+		{"all", map[kafka.BrokerID]deletion.RetainedLog{1: whole, 2: whole, 3: whole}, []kafka.BrokerID{1, 2, 3}, false,
 			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
-		{"log not fsynced yet", map[kafka.BrokerID]logdirs.RetainedLog{1: log(func(k *logdirs.RetainedLog) { k.Synced = false }), 2: whole},
+		{"log not fsynced yet", map[kafka.BrokerID]deletion.RetainedLog{1: log(func(k *deletion.RetainedLog) { k.Synced = false }), 2: whole},
 			[]kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{2}, ""},
-		{"broker unregistered", map[kafka.BrokerID]logdirs.RetainedLog{1: whole}, []kafka.BrokerID{1, 3}, false,
+		{"broker unregistered", map[kafka.BrokerID]deletion.RetainedLog{1: whole}, []kafka.BrokerID{1, 3}, false,
 			[]kafka.BrokerID{1, 3}, []kafka.BrokerID{1}, ""},
-		{"only an out-of-sync replica", map[kafka.BrokerID]logdirs.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, false, nil, nil, "records may be missing"},
-		{"only an out-of-sync replica, loss accepted", map[kafka.BrokerID]logdirs.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, true,
+		{"only an out-of-sync replica", map[kafka.BrokerID]deletion.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, false, nil, nil, "records may be missing"},
+		{"only an out-of-sync replica, loss accepted", map[kafka.BrokerID]deletion.RetainedLog{3: whole}, []kafka.BrokerID{1, 2, 3}, true,
 			[]kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
-		{"longest log was never opened", map[kafka.BrokerID]logdirs.RetainedLog{
-			2: log(func(k *logdirs.RetainedLog) { k.ISR = []kafka.BrokerID{1} }),
-			3: log(func(k *logdirs.RetainedLog) {
+		{"longest log was never opened", map[kafka.BrokerID]deletion.RetainedLog{
+			2: log(func(k *deletion.RetainedLog) { k.ISR = []kafka.BrokerID{1} }),
+			3: log(func(k *deletion.RetainedLog) {
 				k.ISR, k.LogEnd, k.RecoveryPoint = []kafka.BrokerID{1}, kafka.NoOffset, 50
 			}),
 		}, []kafka.BrokerID{1, 2, 3}, true, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{3}, ""},
-		{"stale partition epoch", map[kafka.BrokerID]logdirs.RetainedLog{
-			1: log(func(k *logdirs.RetainedLog) { k.PartitionEpoch, k.ISR = 6, []kafka.BrokerID{1, 2, 3} }), 2: whole, 3: whole,
+		{"stale partition epoch", map[kafka.BrokerID]deletion.RetainedLog{
+			1: log(func(k *deletion.RetainedLog) { k.PartitionEpoch, k.ISR = 6, []kafka.BrokerID{1, 2, 3} }), 2: whole, 3: whole,
 		}, []kafka.BrokerID{1, 2, 3}, false, []kafka.BrokerID{1, 2, 3}, []kafka.BrokerID{1, 2}, ""},
 	} {
 		k := &retainedTopics{registered: c.registered}
 		for _, broker := range []kafka.BrokerID{1, 2, 3} {
 			if kept, ok := c.kept[broker]; ok {
-				k.add(broker, []logdirs.RetainedLog{kept})
+				k.add(broker, []deletion.RetainedLog{kept})
 			}
 		}
 		found, err := k.find("a")
@@ -77,7 +77,7 @@ func TestRetainedAfterPurge(t *testing.T) {
 	k := &retainedTopics{}
 	for _, broker := range []kafka.BrokerID{1, 2} {
 		k.add(broker,
-			[]logdirs.RetainedLog{{Topic: "a", TopicID: kafka.TopicID{1}, Partitions: 2}, {Topic: "a", TopicID: kafka.TopicID{1}, Partition: 1, Partitions: 2}})
+			[]deletion.RetainedLog{{Topic: "a", TopicID: kafka.TopicID{1}, Partitions: 2}, {Topic: "a", TopicID: kafka.TopicID{1}, Partition: 1, Partitions: 2}})
 	}
 	if got := k.topics[0].retainedBy([]kafka.BrokerID{2, 3}); !slices.Equal(got, []kafka.BrokerID{1}) {
 		t.Errorf("got brokers %v, want [1]", got)

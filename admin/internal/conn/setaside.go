@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 
-	"kvorum/broker/storage"
+	"kvorum/broker/deletion"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -16,7 +16,7 @@ import (
 var ErrSetAsideUnsupported = errors.New("the broker does not support the request")
 
 // SetAsideOn lists the set-aside records or the stray logs of a broker, depending on action.
-func SetAsideOn(ctx context.Context, c *Cluster, address string, action protocol.SetAsideAction) (copies []storage.SetAside, err error) {
+func SetAsideOn(ctx context.Context, c *Cluster, address string, action protocol.SetAsideAction) (copies []deletion.SetAside, err error) {
 	if serves, err := c.Access.ServesOwn(ctx, address, ResponseTimeout, protocol.KeySetAsideRecords); !serves {
 		return nil, cmp.Or(err, ErrSetAsideUnsupported)
 	}

@@ -42,45 +42,8 @@ type retainedMetadata struct {
 	Promised bool `json:"promised,omitempty"`
 }
 
-// RetainedLog describes the retained log of a partition whose topic was deleted, including the partition's cluster metadata.
-type RetainedLog struct {
-	Topic      string            `json:"topic"`
-	TopicID    kafka.TopicID     `json:"topic_id"`
-	Partition  kafka.PartitionID `json:"partition"`
-	Partitions int               `json:"partitions"` // partition count of the topic
-	// Configs contains the topic's config overrides.
-	Configs map[string]string `json:"configs,omitempty"`
-	// MetadataOffset is the offset of the broker's last image that had the topic, or 0 if an earlier release retained the log.
-	MetadataOffset kafka.Offset `json:"metadata_offset,omitempty"`
-
-	Replicas       []kafka.BrokerID     `json:"replicas"`
-	ISR            []kafka.BrokerID     `json:"isr"`
-	LeaderEpoch    kafka.LeaderEpoch    `json:"leader_epoch"`
-	PartitionEpoch kafka.PartitionEpoch `json:"partition_epoch"`
-	// Adding and Removing are the replicas of a reassignment that was in progress.
-	Adding   []kafka.BrokerID `json:"adding,omitempty"`
-	Removing []kafka.BrokerID `json:"removing,omitempty"`
-
-	// The offsets of the log at deletion. LogEnd is NoOffset if the log had not been opened since startup.
-	LogStart      kafka.Offset `json:"log_start"`
-	LogEnd        kafka.Offset `json:"log_end"`
-	HighWatermark kafka.Offset `json:"high_watermark"`
-	RecoveryPoint kafka.Offset `json:"recovery_point"`
-	Size          int64        `json:"size"` // size of the records in bytes
-	// Transactions is the number of open transactions at deletion.
-	Transactions int `json:"transactions,omitempty"`
-
-	Directory kafka.DirectoryID `json:"directory"`
-	// LeftMs is the remaining retention time. It counts down only while the broker runs, so neither a clock jump nor an outage expires the log.
-	LeftMs int64 `json:"left_ms"`
-	// Synced is true once the entire log has been fsynced after the deletion. Until then, a power loss may lose the end of the log.
-	Synced bool `json:"synced"`
-	// Whole is true if the files, once synced, are in the same state as after a clean shutdown, so that the log needs no recovery.
-	Whole bool `json:"whole"`
-}
-
-// Tiered reports whether the topic used tiered storage when it was deleted.
-func (k *RetainedLog) Tiered() bool { return kafka.EnablesTiering(k.Configs[kafka.TieringConfig]) }
+// RetainedLog describes the retained log of a partition whose topic was deleted.
+type RetainedLog = deletion.RetainedLog
 
 // retainedID identifies a retained log.
 type retainedID struct {
