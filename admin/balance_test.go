@@ -9,6 +9,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -22,20 +23,20 @@ func TestPlanBalanceHonorsTopicConfigs(t *testing.T) {
 			kvorumtest.Topic{Name: "pinned", Partitions: 3, Replicas: 3, Configs: map[string]string{"kvorum.balancer.leader.racks": "b"}},
 			kvorumtest.Topic{Name: "excluded", Partitions: 3, Replicas: 2,
 				Configs: map[string]string{"kvorum.balancer.leader.racks": "b", "kvorum.balancer.exclude": "true"}}))
-	for _, o := range []admin.Balance{{}, {AllGoals: true}} {
-		plan, err := c.PlanBalance(ctx, o)
+	for _, o := range []reassign.Balance{{}, {AllGoals: true}} {
+		plan, err := reassign.PlanBalance(ctx, c, o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		moves, err := c.PlanMoves(ctx, plan.Wanted)
-		if err != nil || len(moves) != 2 || slices.ContainsFunc(moves, func(m admin.Move) bool { return m.Topic != "pinned" || m.To[0] != 2 }) {
+		moves, err := reassign.PlanMoves(ctx, c, plan.Wanted)
+		if err != nil || len(moves) != 2 || slices.ContainsFunc(moves, func(m reassign.Move) bool { return m.Topic != "pinned" || m.To[0] != 2 }) {
 			t.Errorf("%+v: got moves %+v and error %v, want broker 2 to lead the other two partitions of pinned", o, moves, err)
 		}
 		if !slices.ContainsFunc(plan.Warnings, func(w string) bool { return strings.Contains(w, "topic excluded is not balanced") }) {
 			t.Errorf("%+v: got warnings %q", o, plan.Warnings)
 		}
 	}
-	plan, err := c.PlanBalance(ctx, admin.Balance{Topics: []string{"excluded"}, Without: []int32{3}})
+	plan, err := reassign.PlanBalance(ctx, c, reassign.Balance{Topics: []string{"excluded"}, Without: []int32{3}})
 	if err != nil || plan.Before[2].Replicas != 2 || plan.After[2].Replicas != 0 {
 		t.Errorf("draining an excluded topic: got %+v and error %v", plan, err)
 	}
@@ -60,7 +61,7 @@ func TestPlansKnowTheRacksOfFencedBrokers(t *testing.T) {
 	brokers.Stop(3)
 
 	for name, plan := range map[string]func() (any, error){
-		"PlanBalance": func() (any, error) { return c.PlanBalance(ctx, admin.Balance{Without: []int32{2}}) },
+		"PlanBalance": func() (any, error) { return reassign.PlanBalance(ctx, c, reassign.Balance{Without: []int32{2}}) },
 		"PlanDrain":   func() (any, error) { return balancing.PlanDrain(ctx, c, 2) },
 	} {
 		// The brokers learn a little later that broker 3 is fenced.
@@ -71,7 +72,7 @@ func TestPlansKnowTheRacksOfFencedBrokers(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	plan, err := c.PlanBalance(ctx, admin.Balance{Without: []int32{2, 3}})
+	plan, err := reassign.PlanBalance(ctx, c, reassign.Balance{Without: []int32{2, 3}})
 	if err != nil || !slices.Contains(plan.Wanted["orders"][0], 4) {
 		t.Errorf("draining the whole rack: got %+v and error %v, want a replica on broker 4", plan, err)
 	}

@@ -15,6 +15,8 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -41,7 +43,7 @@ func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
 	t.Parallel()
 	for name, plan := range map[string]func(context.Context, *admin.Cluster) ([]int32, error){
 		"balance": func(ctx context.Context, c *admin.Cluster) ([]int32, error) {
-			p, err := c.PlanBalance(ctx, admin.Balance{Without: []int32{1}})
+			p, err := reassign.PlanBalance(ctx, c, reassign.Balance{Without: []int32{1}})
 			if err != nil {
 				return nil, err
 			}
@@ -55,7 +57,7 @@ func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
 			return d.Planned[0].To, nil
 		},
 		"outcome": func(ctx context.Context, c *admin.Cluster) ([]int32, error) {
-			undone, err := c.Undone(ctx, []admin.Move{{Topic: "orders", To: []int32{2}}})
+			undone, err := reassign.Undone(ctx, c, []reassign.Move{{Topic: "orders", To: []int32{2}}})
 			if err != nil || len(undone) != 1 || !slices.Equal(undone[0].From, []int32{1}) {
 				return nil, err
 			}
@@ -71,18 +73,18 @@ func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
 				}
 			}
 			log := &stallingLog{stalled: make(chan struct{}), resume: make(chan struct{})}
-			cluster := kvorumtest.StartCluster(t, 3, kvorumtest.Logger(slog.New(log)), kvorumtest.Property("kvorum.metadata.propagation.max.wait.ms", "0"))
+			running := kvorumtest.StartCluster(t, 3, kvorumtest.Logger(slog.New(log)), kvorumtest.Property("kvorum.metadata.propagation.max.wait.ms", "0"))
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			resume := sync.OnceFunc(func() { close(log.resume) })
 			defer resume()
-			client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap))
+			client, err := kgo.NewClient(kgo.SeedBrokers(running.Bootstrap))
 			must(client, err)
 			defer client.Close()
 			must((&kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{{
 				Topic: "orders", NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}},
 			}}}).RequestWith(ctx, client))
-			cluster.Stop(3) // The reassignment then stays in progress.
+			running.Stop(3) // The reassignment then stays in progress.
 			raw := kadm.NewClient(client)
 			reassign := func(replicas []int32) {
 				t.Helper()
@@ -96,17 +98,17 @@ func TestPlansWaitForABrokerThatMissedTheEndOfAReassignment(t *testing.T) {
 				must(nil, ctx.Err())
 				applied = err == nil && len(m.Topics) == 1 && len(m.Topics[0].Partitions[0].Replicas) == 2
 			}
-			c, err := admin.Connect(ctx, admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute})
+			c, err := admin.Connect(ctx, admin.Access{Brokers: []string{running.Bootstrap}, Timeout: time.Minute})
 			must(c, err)
 			defer c.Close()
 			log.armed.Store(true)
-			must(nil, c.AlterBrokerConfigs(ctx, 2, map[string]string{"max.connections": "1000"}, nil, false))
+			must(nil, cluster.AlterBrokerConfigs(ctx, c, 2, map[string]string{"max.connections": "1000"}, nil, false))
 			<-log.stalled
 			reassign(nil)
 
 			// Broker 2 resumes when the client has learned the end of the metadata log, and then polls the broker's progress.
 			described, polls := false, 0
-			cluster.Inject(kvorumtest.Fault{Match: func(r kmsg.Request) bool {
+			running.Inject(kvorumtest.Fault{Match: func(r kmsg.Request) bool {
 				switch r.(type) {
 				case *kmsg.DescribeQuorumRequest:
 					described = true

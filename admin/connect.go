@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin/failure"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/schemas"
 	"kvorum/protocol"
@@ -22,7 +21,7 @@ type Access struct {
 	Timeout time.Duration
 	// Security holds the TLS and SASL settings; nil means plaintext without authentication.
 	Security *login.Settings
-	// Schemas is the schema registry for Consume.Decode; it may be nil.
+	// Schemas is the schema registry for records.Consume.Decode; it may be nil.
 	Schemas *schemas.Registry
 	// ThroughBrokers sends quorum requests to Brokers, which forward them to the active controller.
 	ThroughBrokers bool
@@ -115,22 +114,17 @@ func (a Access) Fallback(ctx context.Context, key protocol.Key, addresses []stri
 // a.Security, as a listener that requires TLS or SASL does with a plaintext client.
 func (a Access) RejectsClient(ctx context.Context) bool { return a.Internal().RejectsClient(ctx) }
 
-// Explain adds the likely cause to an error from another method. If err is a timeout and no controller is active, Explain returns a NoController:
-// alone if a request needed the controller, and otherwise together with err, as a possible cause. In all other cases it returns err.
+// Explain adds the likely cause to an error from an operation. If err is a timeout and no controller is active, Explain returns a
+// [kvorum/admin/failure.NoController]: alone if a request needed the controller, and otherwise together with err, as a possible cause.
+// In all other cases it returns err.
 func (c *Cluster) Explain(ctx context.Context, err error) error { return c.conn.Explain(ctx, err) }
 
-// DescribeQuorum is like the DescribeQuorum function, but supports TLS and SASL. a.Brokers are controller addresses if controllers is set.
+// DescribeQuorum returns the responses to DescribeQuorum and DescribeCluster requests. a.Brokers are controller addresses if controllers is set.
 func (a Access) DescribeQuorum(ctx context.Context, controllers bool) (
 	*kmsg.DescribeQuorumResponse, *kmsg.DescribeClusterResponse, error,
 ) {
 	return a.Internal().DescribeQuorum(ctx, controllers)
 }
-
-// ErrOnZooKeeper is returned for quorum requests to brokers in ZooKeeper mode. See [failure.ErrOnZooKeeper].
-var ErrOnZooKeeper = failure.ErrOnZooKeeper
-
-// NoController is the error returned if a node responds but no controller is active. See [failure.NoController].
-type NoController = failure.NoController
 
 // Liveness is the failure detector of one short, read-only operation. Set it in [Access] to skip a node that has sent nothing although another node has
 // responded. A node that is only slow to complete a request keeps its whole timeout. A skipped node is not tried again, and all requests to it fail

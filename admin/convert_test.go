@@ -5,12 +5,10 @@ import (
 	"testing"
 )
 
-// TestConversionsCopyEveryField covers the option types that are not aliases. It fails if a field is added to only one side or is not copied.
+// TestConversionsCopyEveryField fails if a field is added to only one side or is not copied.
 func TestConversionsCopyEveryField(t *testing.T) {
-	access, migration, kraft := filled[Access](), filled[Migration](), filled[KRaft]()
-	for _, pair := range [][2]any{
-		{*access, access.Internal()}, {*access, publicAccess(access.Internal())}, {*migration, *migration.internal()}, {*kraft, *kraft.internal()},
-	} {
+	access := filled[Access]()
+	for _, pair := range [][2]any{{*access, access.Internal()}, {*access, publicAccess(access.Internal())}} {
 		for _, side := range pair {
 			for field := range reflect.TypeOf(side).Fields() {
 				if got := reflect.ValueOf(pair[1]).FieldByName(field.Name); field.IsExported() && (!got.IsValid() || got.IsZero()) {
@@ -40,8 +38,6 @@ func fill(v reflect.Value) {
 		v.Set(reflect.New(v.Type().Elem()))
 	case reflect.Slice:
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
-	case reflect.Func:
-		v.Set(reflect.MakeFunc(v.Type(), nil))
 	case reflect.String:
 		v.SetString("set")
 	case reflect.Bool:

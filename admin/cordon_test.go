@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -16,7 +17,7 @@ func TestCordonedBrokerKeepsItsReplicasAndReceivesNone(t *testing.T) {
 	defer cancel()
 	_, c := startThreeBrokers(ctx, t, kvorumtest.Topics(kvorumtest.Topic{Name: "old", Partitions: 3, Replicas: 3}))
 	_, client := c.Admin()
-	if err := c.AlterBrokerConfigs(ctx, 3, map[string]string{"cordoned.log.dirs": "*"}, nil, false); err != nil {
+	if err := cluster.AlterBrokerConfigs(ctx, c, 3, map[string]string{"cordoned.log.dirs": "*"}, nil, false); err != nil {
 		t.Fatal(err)
 	}
 	for { // The controller learns of the cordon from a heartbeat.
@@ -33,17 +34,17 @@ func TestCordonedBrokerKeepsItsReplicasAndReceivesNone(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if dirs, err := c.LogDirs(ctx, []int32{2, 3}); err != nil || len(dirs) != 2 || dirs[0].Cordoned || !dirs[1].Cordoned {
+	if dirs, err := cluster.LogDirs(ctx, c, []int32{2, 3}); err != nil || len(dirs) != 2 || dirs[0].Cordoned || !dirs[1].Cordoned {
 		t.Errorf("got log directories %+v and error %v, want only broker 3 cordoned", dirs, err)
 	}
-	maintenance, err := c.Maintenance(ctx, 1, true)
+	maintenance, err := reassign.PlanMaintenance(ctx, c, 1, true)
 	if err != nil || len(maintenance.Reordered) == 0 {
 		t.Fatalf("got maintenance plan %+v and error %v", maintenance, err)
 	}
-	if err := c.Reorder(ctx, maintenance, func(int) {}); err != nil {
+	if err := reassign.Reorder(ctx, c, maintenance, func(int) {}); err != nil {
 		t.Errorf("maintenance of another broker: %v", err)
 	}
-	plan, err := c.PlanBalance(ctx, admin.Balance{})
+	plan, err := reassign.PlanBalance(ctx, c, reassign.Balance{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,9 +52,9 @@ func TestCordonedBrokerKeepsItsReplicasAndReceivesNone(t *testing.T) {
 		t.Errorf("got load %+v after balancing, want broker 3 to keep its 3 replicas", load)
 	}
 
-	_, resize := c.PlanBalance(ctx, admin.Balance{Topics: []string{"new"}, Replicas: 3})
-	_, move := c.PlanMoves(ctx, map[string]map[int32][]int32{"new": {0: {3}}})
-	unplanned := c.Begin(ctx, []admin.Move{{Topic: "new", To: []int32{3}}})
+	_, resize := reassign.PlanBalance(ctx, c, reassign.Balance{Topics: []string{"new"}, Replicas: 3})
+	_, move := reassign.PlanMoves(ctx, c, map[string]map[int32][]int32{"new": {0: {3}}})
+	unplanned := reassign.Begin(ctx, c, []reassign.Move{{Topic: "new", To: []int32{3}}})
 	for name, err := range map[string]error{"PlanBalance": resize, "PlanMoves": move, "Begin": unplanned} {
 		if err == nil || !strings.Contains(err.Error(), "are cordoned") {
 			t.Errorf("%s with a new replica on broker 3: got %v", name, err)

@@ -25,6 +25,8 @@
 //   - Storage: [kvorum/admin/storage], [kvorum/admin/scrub], [kvorum/admin/setaside] and [kvorum/admin/remoteverify].
 //   - Backup, recovery and migration: [kvorum/admin/metadata], [kvorum/admin/restore], [kvorum/admin/retentionholds] and [kvorum/admin/migrate].
 //
+// To authenticate to Amazon MSK with AWS IAM, also import [kvorum/security/mskiam], which links the AWS SDK.
+//
 // # Plans and errors
 //
 // Many changes take two calls: a function whose name starts with Plan returns what would change, and you pass that plan to a second function. Other
@@ -37,7 +39,4 @@
 //
 // A program that uses these packages keeps working with later releases. The exception is a name or a package whose documentation has a paragraph that
 // starts with "Unstable:".
-//
-// Package admin also has a method or an alias for many of their names, such as [Cluster.ListGroups] for [kvorum/admin/groups.List]. Each one links to
-// the full documentation. You can mix the two forms, but new operations are added only to the packages above.
 package admin

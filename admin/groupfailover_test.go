@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -39,7 +40,7 @@ func TestCachedCoordinatorIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Stop(2)
-	if groups, err := c.DescribeGroups(ctx, group); err != nil || len(groups) != 1 || groups[0].Coordinator != 1 || len(groups[0].Offsets) != 1 {
+	if groups, err := groups.Describe(ctx, c, group); err != nil || len(groups) != 1 || groups[0].Coordinator != 1 || len(groups[0].Offsets) != 1 {
 		t.Errorf("got %+v, %v; want one offset from coordinator 1", groups, err)
 	}
 }
@@ -55,12 +56,12 @@ func TestCoordinatorErrorIsNotAMissingGroup(t *testing.T) {
 	for _, fault := range []kvorumtest.Fault{{Error: kerr.CoordinatorLoadInProgress}, {Error: kerr.NotCoordinator}, {DropRequest: true}} {
 		fault.Requests, fault.Times = describe, 1
 		injected := cluster.Inject(fault)
-		if groups, err := c.DescribeGroups(ctx, "billing"); err != nil || len(groups) != 1 || injected.Count() != 1 {
+		if groups, err := groups.Describe(ctx, c, "billing"); err != nil || len(groups) != 1 || injected.Count() != 1 {
 			t.Errorf("after %d of %+v: got %+v, %v; want the group", injected.Count(), fault, groups, err)
 		}
 	}
 	cluster.Inject(kvorumtest.Fault{Requests: describe, Error: kerr.UnknownServerError})
-	if _, err := c.DescribeGroups(ctx, "billing"); !errors.Is(err, kerr.UnknownServerError) {
+	if _, err := groups.Describe(ctx, c, "billing"); !errors.Is(err, kerr.UnknownServerError) {
 		t.Errorf("got %v, want UNKNOWN_SERVER_ERROR", err)
 	}
 }
@@ -75,7 +76,7 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if _, err := c.DescribeGroups(t.Context(), "billing"); err != nil { // The client caches this group's coordinator.
+	if _, err := groups.Describe(t.Context(), c, "billing"); err != nil { // The client caches this group's coordinator.
 		t.Fatal(err)
 	}
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
@@ -87,7 +88,7 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 		fetches++
 		return fetches > 1
 	}})
-	if groups, err := c.DescribeGroups(t.Context(), "billing", "offline"); len(groups) != 1 || !errors.Is(err, kerr.CoordinatorNotAvailable) {
+	if groups, err := groups.Describe(t.Context(), c, "billing", "offline"); len(groups) != 1 || !errors.Is(err, kerr.CoordinatorNotAvailable) {
 		t.Errorf("got %+v, %v; want billing and COORDINATOR_NOT_AVAILABLE", groups, err)
 	}
 }
@@ -97,14 +98,14 @@ func TestLagIsCompletedDuringFailover(t *testing.T) {
 	t.Parallel()
 	cluster := startWithConsumerGroup(t)
 	c := connectTo(t, cluster)
-	if _, err := c.DescribeGroups(t.Context(), "billing"); err != nil { // The client caches this group's coordinator.
+	if _, err := groups.Describe(t.Context(), c, "billing"); err != nil { // The client caches this group's coordinator.
 		t.Fatal(err)
 	}
 	offline := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListOffsets}, Error: kerr.UnknownServerError, Times: 2})
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
 		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "other")
 	}, Times: 1})
-	if groups, err := c.DescribeGroups(t.Context(), "billing", "other"); len(groups) != 1 || groups[0].LagIncomplete || offline.Count() != 2 {
+	if groups, err := groups.Describe(t.Context(), c, "billing", "other"); len(groups) != 1 || groups[0].LagIncomplete || offline.Count() != 2 {
 		t.Errorf("after %d failed ListOffsets requests: got %+v, %v; want billing with its complete lag", offline.Count(), groups, err)
 	}
 }

@@ -8,7 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/offsets"
 )
 
 // TestDescribeConsumerGroup checks that a KIP-848 group is described like a classic group, and that its offsets cannot be reset while it has members.
@@ -32,25 +33,26 @@ func TestDescribeConsumerGroup(t *testing.T) {
 	defer consumer.Close()
 	for consumer.PollFetches(ctx).Empty() && ctx.Err() == nil {
 	}
-	groups, err := c.DescribeGroups(ctx, "billing")
+	described, err := groups.Describe(ctx, c, "billing")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := groups[0]
+	g := described[0]
 	if g.Type != "consumer" || g.State != "Stable" || g.Assignor != "uniform" || g.TotalLag != 1 || len(g.Offsets) != 3 {
 		t.Errorf("%+v", g)
 	}
 	if len(g.Members) != 1 || g.Members[0].ClientID != "till" || g.Members[0].Partitions != 3 || g.Offsets[2].ClientID != "till" {
 		t.Errorf("%+v, %+v", g.Members, g.Offsets)
 	}
-	start, err := admin.ParseOffsetAt("start", time.Now())
+	start, err := offsets.ParsePosition("start", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.PlanSeek(ctx, "billing", []string{"orders"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has active members") {
+	_, err = groups.PlanReset(ctx, c, "billing", []string{"orders"}, groups.SeekTo{At: &start})
+	if err == nil || !strings.Contains(err.Error(), "has active members") {
 		t.Errorf("PlanSeek with an active member: got %v", err)
 	}
-	if _, err := c.DescribeGroups(ctx, "missing"); err == nil || !strings.Contains(err.Error(), "group not found") {
+	if _, err := groups.Describe(ctx, c, "missing"); err == nil || !strings.Contains(err.Error(), "group not found") {
 		t.Errorf("describing an unknown group: got %v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -56,11 +56,11 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster.Stop(2)
-	groups, err := c.DescribeGroups(ctx, "classic", "consumer")
-	if err != nil || len(groups) != 2 {
-		t.Fatalf("%+v, %v", groups, err)
+	described, err := groups.Describe(ctx, c, "classic", "consumer")
+	if err != nil || len(described) != 2 {
+		t.Fatalf("%+v, %v", described, err)
 	}
-	for _, g := range groups {
+	for _, g := range described {
 		known := 0
 		for _, o := range g.Offsets {
 			switch {
@@ -76,16 +76,16 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 			t.Errorf("%s: got total lag %d, offsets %+v", g.Name, g.TotalLag, g.Offsets)
 		}
 	}
-	if all, err := c.Totals(ctx); err != nil || all.Lag != 2 || all.Ends["orders"] != 2 || !all.LagIncomplete || all.UnavailablePartitions != 1 {
+	if all, err := groups.SumOffsets(ctx, c); err != nil || all.Lag != 2 || all.Ends["orders"] != 2 || !all.LagIncomplete || all.UnavailablePartitions != 1 {
 		t.Errorf("Totals() = %+v, %v", all, err)
 	}
-	summaries, err := c.SummarizeGroups(ctx)
-	if err != nil || len(summaries) != 2 || !slices.Equal(summaries[0].Topics, []admin.GroupTopicLag{{Topic: "orders", Lag: 1, Incomplete: true}}) {
+	summaries, err := groups.Summarize(ctx, c)
+	if err != nil || len(summaries) != 2 || !slices.Equal(summaries[0].Topics, []groups.TopicLag{{Topic: "orders", Lag: 1, Incomplete: true}}) {
 		t.Errorf("SummarizeGroups() = %+v, %v", summaries, err)
 	}
 	stop := errors.New("stop")
-	err = c.WatchGroup(ctx, "classic", func(e admin.GroupEvent) error {
-		if e.Kind != admin.GroupIs {
+	err = groups.Watch(ctx, c, "classic", func(e groups.Event) error {
+		if e.Kind != groups.GroupIs {
 			return nil
 		}
 		if *e.TotalLag != 1 || !e.LagIncomplete {
@@ -97,7 +97,7 @@ func TestDescribeGroupsInAnOutage(t *testing.T) {
 		t.Errorf("WatchGroup() = %v", err)
 	}
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListGroups}, Error: kerr.CoordinatorLoadInProgress, Times: 1})
-	if listed, err := c.ListGroups(ctx); err != nil || len(listed) != 2 {
+	if listed, err := groups.List(ctx, c); err != nil || len(listed) != 2 {
 		t.Errorf("ListGroups while a coordinator is loading: got %+v, %v", listed, err)
 	}
 }
@@ -116,7 +116,7 @@ func TestListGroupsReportsAnOfflineCoordinator(t *testing.T) {
 		}
 	}
 	cluster.Stop(2)
-	if listed, err := c.ListGroups(t.Context()); len(listed) != 1 || err == nil {
+	if listed, err := groups.List(t.Context(), c); len(listed) != 1 || err == nil {
 		t.Errorf("got %+v and %v, want one group and an error", listed, err)
 	}
 }

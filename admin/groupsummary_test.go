@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/groups"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -56,31 +58,31 @@ func TestSummariesAndTotalsAgreeWithDescriptions(t *testing.T) {
 		t.Fatalf("%+v, %v", resp, err)
 	}
 
-	var summaries []admin.GroupSummary
+	var summaries []groups.Summary
 	var err error
 	// The share consumer starts its two partitions separately.
 	for len(summaries) != 4 || summaries[2].TotalLag != 3 {
-		if summaries, err = c.SummarizeGroups(ctx); err != nil || len(summaries) != 4 {
+		if summaries, err = groups.Summarize(ctx, c); err != nil || len(summaries) != 4 {
 			t.Fatalf("SummarizeGroups() = %+v, %v", summaries, err)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	described, err := c.DescribeGroups(ctx, "classic", "consumer", "share", "streams")
+	described, err := groups.Describe(ctx, c, "classic", "consumer", "share", "streams")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, s := range summaries {
-		if s.GroupType != s.Name || s.Members != 1 || s.LagIncomplete || !slices.Equal(s.Topics, []admin.GroupTopicLag{{Topic: "orders", Lag: 3}}) {
+		if s.GroupType != s.Name || s.Members != 1 || s.LagIncomplete || !slices.Equal(s.Topics, []groups.TopicLag{{Topic: "orders", Lag: 3}}) {
 			t.Errorf("got summary %+v", s)
 		}
 		if g := described[i]; g.TotalLag != s.TotalLag || g.GroupType != s.GroupType || g.State != s.State {
 			t.Errorf("summary %+v differs from description %+v", s, g)
 		}
 	}
-	if totals, err := c.Totals(ctx); err != nil || totals.Lag != 12 || totals.LagIncomplete || totals.UnavailablePartitions != 0 {
+	if totals, err := groups.SumOffsets(ctx, c); err != nil || totals.Lag != 12 || totals.LagIncomplete || totals.UnavailablePartitions != 0 {
 		t.Errorf("Totals() = %+v, %v; want a complete lag of 12", totals, err)
 	}
-	if some, err := c.SummarizeGroups(ctx, "share", "missing"); len(some) != 1 || !errors.Is(err, kerr.GroupIDNotFound) {
+	if some, err := groups.Summarize(ctx, c, "share", "missing"); len(some) != 1 || !errors.Is(err, kerr.GroupIDNotFound) {
 		t.Errorf("with an unknown group: got %+v, %v", some, err)
 	}
 }
@@ -108,30 +110,30 @@ func startWithGroups(tb testing.TB, n int) (*kvorumtest.Cluster, *admin.Cluster)
 
 func TestSummarizeGroups(t *testing.T) {
 	t.Parallel()
-	const groups = 60
-	cluster, c := startWithGroups(t, groups)
+	const count = 60
+	cluster, c := startWithGroups(t, count)
 	t.Run("requests are batched", func(t *testing.T) {
 		var requests atomic.Int32
 		defer cluster.Inject(kvorumtest.Fault{Delay: time.Nanosecond, Match: func(kmsg.Request) bool { requests.Add(1); return false }}).Remove()
-		summaries, err := connectTo(t, cluster).SummarizeGroups(t.Context())
-		if err != nil || len(summaries) != groups || requests.Load() == 0 || requests.Load() > groups/2 {
+		summaries, err := groups.Summarize(t.Context(), connectTo(t, cluster))
+		if err != nil || len(summaries) != count || requests.Load() == 0 || requests.Load() > count/2 {
 			t.Errorf("got %d groups with %d requests, error %v", len(summaries), requests.Load(), err)
 		}
 	})
 	for _, failing := range []kmsg.Key{kmsg.ListGroups, kmsg.DescribeGroups, kmsg.OffsetFetch} {
 		t.Run("one coordinator fails "+failing.Name(), func(t *testing.T) {
 			defer cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{failing}, Broker: 2, Error: kerr.UnknownServerError}).Remove()
-			summaries, err := c.SummarizeGroups(t.Context())
+			summaries, err := groups.Summarize(t.Context(), c)
 			var lag int64
 			for _, s := range summaries {
 				if lag += s.TotalLag; s.LagIncomplete != (s.Coordinator == 2) || s.LagIncomplete != (s.Error != "") || s.State != "Empty" {
 					t.Errorf("got %+v", s)
 				}
 			}
-			if unlisted := failing == kmsg.ListGroups; errors.As(err, new(admin.Failures)) != unlisted || (len(summaries) < groups) != unlisted {
+			if unlisted := failing == kmsg.ListGroups; errors.As(err, new(failure.Failures)) != unlisted || (len(summaries) < count) != unlisted {
 				t.Errorf("got %d groups, error %v", len(summaries), err)
 			}
-			if totals, err := c.Totals(t.Context()); err != nil || totals.Lag != lag || lag == 0 || !totals.LagIncomplete {
+			if totals, err := groups.SumOffsets(t.Context(), c); err != nil || totals.Lag != lag || lag == 0 || !totals.LagIncomplete {
 				t.Errorf("Totals() = %+v, %v; want an incomplete lag of %d", totals, err, lag)
 			}
 		})
@@ -141,7 +143,7 @@ func TestSummarizeGroups(t *testing.T) {
 func BenchmarkSummarizeGroups(b *testing.B) {
 	_, c := startWithGroups(b, 1000)
 	for b.Loop() {
-		if summaries, err := c.SummarizeGroups(b.Context()); err != nil || len(summaries) != 1000 {
+		if summaries, err := groups.Summarize(b.Context(), c); err != nil || len(summaries) != 1000 {
 			b.Fatalf("got %d groups, error %v", len(summaries), err)
 		}
 	}

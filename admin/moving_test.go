@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -76,10 +78,10 @@ func twoTopics(t *testing.T, b ...int32) (context.Context, *kvorumtest.Cluster, 
 	return ctx, brokers, c
 }
 
-func plan(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, partition int32, to ...int32) []admin.Move {
+func plan(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, partition int32, to ...int32) []reassign.Move {
 	t.Helper()
 	for {
-		moves, err := c.PlanMoves(ctx, map[string]map[int32][]int32{topic: {partition: to}})
+		moves, err := reassign.PlanMoves(ctx, c, map[string]map[int32][]int32{topic: {partition: to}})
 		if err == nil {
 			return moves
 		}
@@ -90,25 +92,25 @@ func plan(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, par
 	}
 }
 
-func start(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, partition int32, rate int64, to ...int32) []admin.Move {
+func start(ctx context.Context, t *testing.T, c *admin.Cluster, topic string, partition int32, rate int64, to ...int32) []reassign.Move {
 	t.Helper()
 	moves := plan(ctx, t, c, topic, partition, to...)
-	if _, err := c.Move(ctx, moves, 0, rate); err != nil {
+	if _, err := reassign.Start(ctx, c, moves, 0, rate); err != nil {
 		t.Fatal(err)
 	}
 	return moves
 }
 
 // finish waits until the reassignments have completed as planned.
-func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.Move) {
+func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []reassign.Move) {
 	t.Helper()
 	for {
-		left, err := c.Moves(ctx)
+		left, err := reassign.Moves(ctx, c)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(left, func(l admin.Moving) bool {
-			return slices.ContainsFunc(moves, func(m admin.Move) bool { return m.Topic == l.Topic && m.Partition == l.Partition })
+		if !slices.ContainsFunc(left, func(l reassign.Moving) bool {
+			return slices.ContainsFunc(moves, func(m reassign.Move) bool { return m.Topic == l.Topic && m.Partition == l.Partition })
 		}) {
 			break
 		}
@@ -117,13 +119,13 @@ func finish(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.M
 	for !allKnow(ctx, t, c, moves) {
 		time.Sleep(10 * time.Millisecond)
 	}
-	if undone, err := c.Undone(ctx, moves); err != nil || len(undone) > 0 {
+	if undone, err := reassign.Undone(ctx, c, moves); err != nil || len(undone) > 0 {
 		t.Fatalf("reassignments did not complete as planned: %+v: %v", undone, err)
 	}
 }
 
 // allKnow reports whether every live broker shows the reassigned replicas. The next request may go to any broker, and some may lag.
-func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.Move) bool {
+func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []reassign.Move) bool {
 	t.Helper()
 	client, a := c.Admin()
 	live, err := a.ListBrokers(ctx)
@@ -144,7 +146,7 @@ func allKnow(ctx context.Context, t *testing.T, c *admin.Cluster, moves []admin.
 				shown[fmt.Sprint(*topic.Topic, p.Partition)] = p.Replicas
 			}
 		}
-		if slices.ContainsFunc(moves, func(m admin.Move) bool { return !slices.Equal(shown[fmt.Sprint(m.Topic, m.Partition)], m.To) }) {
+		if slices.ContainsFunc(moves, func(m reassign.Move) bool { return !slices.Equal(shown[fmt.Sprint(m.Topic, m.Partition)], m.To) }) {
 			return false
 		}
 	}
@@ -157,9 +159,9 @@ func TestThrottledMoves(t *testing.T) {
 	t.Parallel()
 	ctx, _, c := twoTopics(t, 1, 2)
 	start(ctx, t, c, "a", 0, slowRate, 3, 2)
-	moving, err := c.MovesOf(ctx, []string{"a"})
+	moving, err := reassign.MovesOf(ctx, c, []string{"a"})
 	for err == nil && len(moving) == 1 && moving[0].Bytes < 0 { // sizes are omitted if a broker responds late
-		moving, err = c.MovesOf(ctx, []string{"a"})
+		moving, err = reassign.MovesOf(ctx, c, []string{"a"})
 	}
 	if err != nil || len(moving) != 1 {
 		t.Fatalf("in progress: %+v: %v", moving, err)
@@ -179,16 +181,16 @@ func TestThrottledMoves(t *testing.T) {
 	start(ctx, t, c, "b", 0, slowRate, 3, 2)
 	both := []string{"a leader.replication.throttled.replicas=00:1,00:2,01:1,01:2", "a follower.replication.throttled.replicas=00:3,01:3"}
 	throttles(slices.Concat(both, []string{"b leader.replication.throttled.replicas=00:1,00:2", "b follower.replication.throttled.replicas=00:3"}, rates)...)
-	for _, m := range [][]admin.Move{plan(ctx, t, c, "a", 1, 3, 2), plan(ctx, t, c, "b", 0, 3, 2)} {
-		if err := c.CancelMoves(ctx, []admin.Moving{{Topic: m[0].Topic, Partition: m[0].Partition}}); err != nil {
+	for _, m := range [][]reassign.Move{plan(ctx, t, c, "a", 1, 3, 2), plan(ctx, t, c, "b", 0, 3, 2)} {
+		if err := reassign.CancelMoves(ctx, c, []reassign.Moving{{Topic: m[0].Topic, Partition: m[0].Partition}}); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Unthrottle(ctx, []string{m[0].Topic}); err != nil {
+		if err := reassign.Unthrottle(ctx, c, []string{m[0].Topic}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	b := []admin.Move{{Topic: "b", To: []int32{3, 2}}}
-	if undone, err := c.Undone(ctx, b); err != nil || len(undone) != 1 || !slices.Equal(undone[0].From, []int32{2, 1}) {
+	b := []reassign.Move{{Topic: "b", To: []int32{3, 2}}}
+	if undone, err := reassign.Undone(ctx, c, b); err != nil || len(undone) != 1 || !slices.Equal(undone[0].From, []int32{2, 1}) {
 		t.Errorf("after canceling: got %+v: %v", undone, err)
 	}
 	throttles(slices.Concat(first, rates)...)
@@ -201,11 +203,11 @@ func TestThrottledMoves(t *testing.T) {
 	if other := plan(ctx, t, c, "a", 0, 1, 3); len(other) != 1 || !slices.Equal(other[0].Replaces, []int32{3, 2}) {
 		t.Errorf("different target: got plan %+v", other)
 	}
-	if err := c.Throttle(ctx, replanned, 1<<40); err != nil {
+	if err := reassign.Throttle(ctx, c, replanned, 1<<40); err != nil {
 		t.Fatal(err)
 	}
 	finish(ctx, t, c, replanned)
-	if err := c.Unthrottle(ctx, []string{"a"}); err != nil {
+	if err := reassign.Unthrottle(ctx, c, []string{"a"}); err != nil {
 		t.Fatal(err)
 	}
 	throttles()
@@ -233,7 +235,7 @@ func throttles(ctx context.Context, t *testing.T, c *admin.Cluster) []string {
 			}
 		}
 	}
-	all, err := c.BrokerConfigs(ctx, 1)
+	all, err := cluster.BrokerConfigs(ctx, c, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,14 +255,14 @@ func TestReorderWhileMoving(t *testing.T) {
 	_, c := startThreeBrokers(ctx, t)
 	fill(ctx, t, c, "a", 1, 2)
 	start(ctx, t, c, "a", 0, slowRate, 1, 3)
-	m, err := c.Maintenance(ctx, 1, true)
+	m, err := reassign.PlanMaintenance(ctx, c, 1, true)
 	if err != nil || len(m.Reordered) != 2 {
 		t.Fatalf("planned %+v: %v", m, err)
 	}
-	if err := c.Reorder(ctx, m, func(int) {}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
+	if err := reassign.Reorder(ctx, c, m, func(int) {}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
 		t.Errorf("Reorder: got %v", err)
 	}
-	if _, err := c.PlanBalance(ctx, admin.Balance{}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
+	if _, err := reassign.PlanBalance(ctx, c, reassign.Balance{}); err == nil || !strings.Contains(err.Error(), "a-0 is being reassigned") {
 		t.Errorf("PlanBalance: got %v", err)
 	}
 }
@@ -285,14 +287,14 @@ func TestDeadBroker(t *testing.T) {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	if _, err := c.PlanBalance(ctx, admin.Balance{Topics: []string{"a"}}); err == nil ||
+	if _, err := reassign.PlanBalance(ctx, c, reassign.Balance{Topics: []string{"a"}}); err == nil ||
 		!strings.Contains(err.Error(), "broker 3 has replicas and is down") || strings.Contains(err.Error(), "--") {
 		t.Errorf("PlanBalance while broker 3 is down: got %v", err)
 	}
-	balance := admin.Balance{Topics: []string{"a"}, Without: []int32{3}, Bytes: true}
-	balanced, err := c.PlanBalance(ctx, balance)
+	balance := reassign.Balance{Topics: []string{"a"}, Without: []int32{3}, Bytes: true}
+	balanced, err := reassign.PlanBalance(ctx, c, balance)
 	for err == nil && balanced.After[0].Bytes < 7e6 && ctx.Err() == nil { // sizes are omitted if a broker responds late
-		balanced, err = c.PlanBalance(ctx, balance)
+		balanced, err = reassign.PlanBalance(ctx, c, balance)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -302,11 +304,11 @@ func TestDeadBroker(t *testing.T) {
 		after[0].Bytes < 7e6 || after[0].First != 1 || after[2].Replicas != 0 {
 		t.Errorf("from %+v to %+v", before, after)
 	}
-	moves, err := c.PlanMoves(ctx, balanced.Wanted)
+	moves, err := reassign.PlanMoves(ctx, c, balanced.Wanted)
 	if err != nil || len(moves) != 2 {
 		t.Fatalf("planned %+v: %v", moves, err)
 	}
-	if _, err := c.Move(ctx, moves, 0, 1<<40); err != nil {
+	if _, err := reassign.Start(ctx, c, moves, 0, 1<<40); err != nil {
 		t.Fatal(err)
 	}
 	finish(ctx, t, c, moves)
@@ -323,10 +325,10 @@ func TestUnreachableBroker(t *testing.T) {
 		if _, err := a.CreateTopic(ctx, 1, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
-		err := c.Begin(ctx, plan(ctx, t, c, topic, 0, on))
+		err := reassign.Begin(ctx, c, plan(ctx, t, c, topic, 0, on))
 		for err != nil && strings.Contains(err.Error(), "plan again") && ctx.Err() == nil {
 			// the first topic's reassignment was still running when the second was planned
-			err = c.Begin(ctx, plan(ctx, t, c, topic, 0, on))
+			err = reassign.Begin(ctx, c, plan(ctx, t, c, topic, 0, on))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -348,9 +350,9 @@ func TestUnknownTopics(t *testing.T) {
 	defer cancel()
 	c := connected(ctx, t)
 	none := []string{"nope"}
-	_, balance := c.PlanBalance(ctx, admin.Balance{Topics: none})
-	_, elect := c.PlanElect(ctx, none, false)
-	_, moves := c.MovesOf(ctx, none)
+	_, balance := reassign.PlanBalance(ctx, c, reassign.Balance{Topics: none})
+	_, elect := reassign.PlanElect(ctx, c, none, false)
+	_, moves := reassign.MovesOf(ctx, c, none)
 	for name, err := range map[string]error{"balance": balance, "elect": elect, "moves": moves} {
 		if err == nil || !strings.Contains(err.Error(), "topic nope does not exist") {
 			t.Errorf("%s: %v", name, err)

@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/health"
+	"kvorum/admin/offsets"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -22,37 +25,38 @@ func TestSeekOfANewGroup(t *testing.T) {
 	if _, err := a.CreateTopic(ctx, 2, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	to := admin.SeekTo{Listed: map[string]map[int32]int64{"orders": {0: 0, 1: 0}}}
-	var plan []admin.Seek
+	to := groups.SeekTo{Listed: map[string]map[int32]int64{"orders": {0: 0, 1: 0}}}
+	var plan []groups.Seek
 	for err := error(nil); len(plan) == 0; { // wait until the broker knows the topic
-		if plan, err = c.PlanSeek(ctx, "billing", nil, to); err != nil && (ctx.Err() != nil || !strings.Contains(err.Error(), "orders")) {
+		if plan, err = groups.PlanReset(ctx, c, "billing", nil, to); err != nil && (ctx.Err() != nil || !strings.Contains(err.Error(), "orders")) {
 			t.Fatal(err)
 		}
 	}
 	if len(plan) != 2 || plan[0].Old != -1 {
 		t.Fatalf("planned %+v", plan)
 	}
-	if err := c.Seek(ctx, "billing", plan); err != nil {
+	if err := groups.ResetOffsets(ctx, c, "billing", plan); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Seek(ctx, "billing", plan); err == nil || !strings.Contains(err.Error(), "now has offset 0 for orders-0, but the plan was to reset it from -1") {
+	if err := groups.ResetOffsets(ctx, c, "billing", plan); err == nil ||
+		!strings.Contains(err.Error(), "now has offset 0 for orders-0, but the plan was to reset it from -1") {
 		t.Errorf("applying the plan again: got %v", err)
 	}
 	if got, err := a.FetchOffsets(ctx, "billing"); err != nil || len(got["orders"]) != 2 {
 		t.Errorf("%+v: %v", got, err)
 	}
-	start, err := admin.ParseOffsetAt("start", time.Now())
+	start, err := offsets.ParsePosition("start", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.PlanSeek(ctx, "audit", nil, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "specify the topics") {
+	if _, err := groups.PlanReset(ctx, c, "audit", nil, groups.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "specify the topics") {
 		t.Errorf("without topics: %v", err)
 	}
-	if plan, err := c.PlanSeek(ctx, "audit", []string{"orders"}, admin.SeekTo{At: &start}); err != nil || len(plan) != 2 {
+	if plan, err := groups.PlanReset(ctx, c, "audit", []string{"orders"}, groups.SeekTo{At: &start}); err != nil || len(plan) != 2 {
 		t.Errorf("to the start: %+v: %v", plan, err)
 	}
 	to.Listed["orders"][7] = 0
-	if _, err := c.PlanSeek(ctx, "audit", nil, to); err == nil || !strings.Contains(err.Error(), "topic orders has no partition 7") {
+	if _, err := groups.PlanReset(ctx, c, "audit", nil, to); err == nil || !strings.Contains(err.Error(), "topic orders has no partition 7") {
 		t.Errorf("unknown partition: got %v", err)
 	}
 }
@@ -68,8 +72,8 @@ func TestHealthOfGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	h, err := c.Health(ctx)
-	if err != nil || h.Healthy || len(h.Findings) != 1 || h.Findings[0].Of != admin.OfGroups ||
+	h, err := health.Check(ctx, c)
+	if err != nil || h.Healthy || len(h.Findings) != 1 || h.Findings[0].Of != health.OfGroups ||
 		!strings.Contains(h.Findings[0].Meaning, "replication factor of 3 exceeds the broker count of 1") {
 		t.Errorf("%+v: %v", h, err)
 	}
@@ -78,7 +82,7 @@ func TestHealthOfGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	for ctx.Err() == nil {
-		if h, err = c.Health(ctx); err == nil && h.Healthy {
+		if h, err = health.Check(ctx, c); err == nil && h.Healthy {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)

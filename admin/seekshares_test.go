@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/offsets"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -28,15 +30,15 @@ func TestSeekOfAShareGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	start, err := admin.ParseOffsetAt("start", time.Now())
+	start, err := offsets.ParsePosition("start", time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	seek := func(to admin.OffsetAt) {
+	seek := func(to offsets.Position) {
 		t.Helper()
-		plan, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &to})
+		plan, err := groups.PlanReset(ctx, c, "workers", []string{"jobs"}, groups.SeekTo{At: &to})
 		if err == nil {
-			err = c.Seek(ctx, "workers", plan)
+			err = groups.ResetOffsets(ctx, c, "workers", plan)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -66,11 +68,12 @@ func TestSeekOfAShareGroup(t *testing.T) {
 		if err := worker.FlushAcks(ctx); err != nil || fmt.Sprint(got) != "[a b c]" {
 			t.Fatalf("round %d: got %v, %v", round, got, err)
 		}
-		if _, err := c.PlanSeek(ctx, "workers", []string{"jobs"}, admin.SeekTo{At: &start}); err == nil || !strings.Contains(err.Error(), "has active members") {
+		if _, err := groups.PlanReset(ctx, c, "workers", []string{"jobs"}, groups.SeekTo{At: &start}); err == nil ||
+			!strings.Contains(err.Error(), "has active members") {
 			t.Errorf("PlanSeek with an active member: got %v", err)
 		}
 		worker.Close()
-		groups, err := c.DescribeGroups(ctx, "workers")
+		groups, err := groups.Describe(ctx, c, "workers")
 		if err != nil || groups[0].TotalLag != 0 {
 			t.Errorf("round %d: %+v, %v", round, groups, err)
 		}

@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/admin/kafkatools"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testkit/testtier"
 )
@@ -30,7 +32,7 @@ func TestWildcardThrottlesArePreserved(t *testing.T) {
 	move := func(to ...int32) {
 		t.Helper()
 		finish(ctx, t, c, start(ctx, t, c, "a", 0, 1<<40, to...))
-		if err := c.Unthrottle(ctx, []string{"a"}); err != nil {
+		if err := reassign.Unthrottle(ctx, c, []string{"a"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,11 +48,11 @@ func TestWildcardThrottlesArePreserved(t *testing.T) {
 	want("moved with existing rates", kept...)
 
 	// Health reports the throttle that a killed process leaves behind. Removing it preserves the user's list.
-	if err := c.Throttle(ctx, []admin.Move{{Topic: "b", Partition: 1, From: []int32{1, 2}, To: []int32{1, 3}}}, 1000); err != nil {
+	if err := reassign.Throttle(ctx, c, []reassign.Move{{Topic: "b", Partition: 1, From: []int32{1, 2}, To: []int32{1, 3}}}, 1000); err != nil {
 		t.Fatal(err)
 	}
 	wantProblems(ctx, t, c, "throttled and not moving: b-1")
-	if err := c.UnthrottleAll(ctx); err != nil {
+	if err := reassign.UnthrottleAll(ctx, c); err != nil {
 		t.Fatal(err)
 	}
 	want("all throttles removed", standing...)
@@ -70,7 +72,7 @@ func TestReplacedThrottlesCanBeRestored(t *testing.T) {
 		}
 		wantThrottles(ctx, t, c, when, want...)
 	}
-	moves := []admin.Move{{Topic: "a", From: []int32{1, 2}, To: []int32{1, 3}}, {Topic: "a", Partition: 1, From: []int32{1, 2}, To: []int32{2, 1}}}
+	moves := []reassign.Move{{Topic: "a", From: []int32{1, 2}, To: []int32{1, 3}}, {Topic: "a", Partition: 1, From: []int32{1, 2}, To: []int32{2, 1}}}
 	client, _ := c.Admin()
 	tools := kafkatools.NewCluster(client, admin.Access{Timeout: time.Minute})
 	restore := tools.SaveThrottles(ctx, []string{"a"})
@@ -94,12 +96,12 @@ func TestMoveKeepsItsThrottleIfTheRequestMayTakeEffect(t *testing.T) {
 	removals := brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.IncrementalAlterConfigs}, Delay: 1, Match: func(r kmsg.Request) bool {
 		return r.(*kmsg.IncrementalAlterConfigsRequest).Resources[0].Configs[0].Op == kmsg.IncrementalAlterConfigOpDelete
 	}})
-	if _, err := c.Move(ctx, moves, 0, 1000); !errors.Is(err, kerr.RequestTimedOut) || removals.Count() > 0 {
+	if _, err := reassign.Start(ctx, c, moves, 0, 1000); !errors.Is(err, kerr.RequestTimedOut) || removals.Count() > 0 {
 		t.Errorf("timed out: got %v and %d throttle removals", err, removals.Count())
 	}
 	timeouts.Remove()
 	brokers.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.AlterPartitionAssignments}, Error: kerr.ClusterAuthorizationFailed})
-	if _, err := c.Move(ctx, moves, 0, 1000); !errors.Is(err, kerr.ClusterAuthorizationFailed) || removals.Count() == 0 {
+	if _, err := reassign.Start(ctx, c, moves, 0, 1000); !errors.Is(err, kerr.ClusterAuthorizationFailed) || removals.Count() == 0 {
 		t.Errorf("rejected: got %v and %d throttle removals", err, removals.Count())
 	}
 }
@@ -125,7 +127,7 @@ func wantProblems(ctx context.Context, t *testing.T, c *admin.Cluster, want ...s
 	t.Helper()
 	var found []string
 	for {
-		h, err := c.Health(ctx)
+		h, err := health.Check(ctx, c)
 		if err != nil {
 			t.Fatalf("health: %v, after %q", err, found)
 		}
@@ -161,7 +163,7 @@ func TestUnthrottledMoveAfterThrottledMove(t *testing.T) {
 	ctx, _, c := twoTopics(t, 1, 2)
 	finish(ctx, t, c, start(ctx, t, c, "a", 0, 1<<40, 3, 2))
 	start(ctx, t, c, "b", 0, slowRate, 3, 2)
-	if err := c.Unthrottle(ctx, []string{"a"}); err != nil {
+	if err := reassign.Unthrottle(ctx, c, []string{"a"}); err != nil {
 		t.Fatal(err)
 	}
 	others := []string{"b leader.replication.throttled.replicas=00:1,00:2", "b follower.replication.throttled.replicas=00:3",
@@ -181,30 +183,30 @@ func TestThrottlesAfterKill(t *testing.T) {
 	wantThrottles(ctx, t, c, "set", own...)
 	moves := start(ctx, t, c, "a", 0, 1<<40, 3, 2)
 	next := connectTo(t, brokers)
-	if _, err := next.MovesOf(ctx, nil); err != nil {
+	if _, err := reassign.MovesOf(ctx, next, nil); err != nil {
 		t.Fatal(err)
 	}
 	finish(ctx, t, next, moves)
-	if err := next.Unthrottle(ctx, nil); err != nil {
+	if err := reassign.Unthrottle(ctx, next, nil); err != nil {
 		t.Fatal(err)
 	}
 	wantThrottles(ctx, t, c, "after the move", own...)
 
 	start(ctx, t, c, "b", 0, slowRate, 3, 2)
 	next = connectTo(t, brokers)
-	if moving, err := next.MovesOf(ctx, nil); err != nil || len(moving) != 1 {
+	if moving, err := reassign.MovesOf(ctx, next, nil); err != nil || len(moving) != 1 {
 		t.Fatalf("%+v: %v", moving, err)
 	}
 	_, a := c.Admin()
 	if _, err := a.DeleteTopics(ctx, "b"); err != nil {
 		t.Fatal(err)
 	}
-	for moving, err := next.Moves(ctx); len(moving) > 0; moving, err = next.Moves(ctx) {
+	for moving, err := reassign.Moves(ctx, next); len(moving) > 0; moving, err = reassign.Moves(ctx, next) {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := next.Unthrottle(ctx, nil); err != nil {
+	if err := reassign.Unthrottle(ctx, next, nil); err != nil {
 		t.Fatal(err)
 	}
 	wantThrottles(ctx, t, c, "after the topic is deleted", own...)
@@ -237,16 +239,16 @@ func TestThrottleOfWideTopic(t *testing.T) {
 	for id, p := range m.Topics["a"].Partitions {
 		wanted[id] = []int32{6 - p.Replicas[0] - p.Replicas[1], p.Replicas[0]} // the third broker and one current replica
 	}
-	moves, err := c.PlanMoves(ctx, map[string]map[int32][]int32{"a": wanted})
+	moves, err := reassign.PlanMoves(ctx, c, map[string]map[int32][]int32{"a": wanted})
 	if err != nil || len(moves) != partitions {
 		t.Fatalf("%d moves: %v", len(moves), err)
 	}
-	if _, err := c.Move(ctx, moves, 0, 1<<40); err != nil {
+	if _, err := reassign.Start(ctx, c, moves, 0, 1<<40); err != nil {
 		t.Fatal(err)
 	}
 	next := connectTo(t, brokers)
 	finish(ctx, t, next, moves)
-	if err := next.UnthrottleAll(ctx); err != nil {
+	if err := reassign.UnthrottleAll(ctx, next); err != nil {
 		t.Fatal(err)
 	}
 	wantThrottles(ctx, t, c, "after the moves", own)
@@ -259,7 +261,7 @@ func TestThrottleWithUnresponsiveBroker(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	brokers, c := startThreeBrokers(ctx, t, kvorumtest.PropertyOf(3, "advertised.listeners", "PLAINTEXT://127.0.0.1:1"))
-	moves := []admin.Move{{Topic: "a", From: []int32{3}, To: []int32{1}}}
+	moves := []reassign.Move{{Topic: "a", From: []int32{3}, To: []int32{1}}}
 	_, a := c.Admin()
 	for listed := false; !listed; { // the queried broker may learn of broker 3 late
 		live, err := a.ListBrokers(ctx)
@@ -272,11 +274,11 @@ func TestThrottleWithUnresponsiveBroker(t *testing.T) {
 	}
 	short, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
-	if err := c.Throttle(short, moves, 1000); err == nil {
+	if err := reassign.Throttle(short, c, moves, 1000); err == nil {
 		t.Error("got no error although broker 3 is not throttled")
 	}
 	throttled := make(chan error, 1)
-	go func() { throttled <- c.Throttle(ctx, moves, 1000) }()
+	go func() { throttled <- reassign.Throttle(ctx, c, moves, 1000) }()
 	brokers.Stop(3)
 	if err := <-throttled; err != nil {
 		t.Errorf("after broker 3 stopped: got %v", err)

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/failure"
+	"kvorum/admin/topics"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -21,8 +23,6 @@ func TestCreateTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	topics := c.Topics()
-	defer topics.Close()
 
 	t.Run("a dry run sends the same request", func(t *testing.T) {
 		requests := make(chan kmsg.CreateTopicsRequest, 10)
@@ -30,16 +30,16 @@ func TestCreateTopics(t *testing.T) {
 			requests <- *r.(*kmsg.CreateTopicsRequest)
 			return false
 		}}).Remove()
-		wanted := []admin.NewTopic{
+		wanted := []topics.NewTopic{
 			{Name: "valid", Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"leader.replication.throttled.replicas": ""}},
 			{Name: "invalid", Partitions: 1, ReplicationFactor: 2},
 		}
 		for count, dryRun := range []bool{true, false} {
-			var failed admin.Failures
-			if err := topics.Create(ctx, wanted, dryRun); !errors.As(err, &failed) || len(failed) != 1 || !errors.Is(err, kerr.InvalidReplicationFactor) {
+			var failed failure.Failures
+			if err := topics.Create(ctx, c, wanted, dryRun); !errors.As(err, &failed) || len(failed) != 1 || !errors.Is(err, kerr.InvalidReplicationFactor) {
 				t.Fatalf("dry run %v: got %v", dryRun, err)
 			}
-			if listed, err := topics.List(ctx, false); err != nil || len(listed) != count {
+			if listed, err := topics.List(ctx, c, false); err != nil || len(listed) != count {
 				t.Errorf("dry run %v: got topics %v, %v", dryRun, listed, err)
 			}
 		}
@@ -51,17 +51,18 @@ func TestCreateTopics(t *testing.T) {
 	for _, code := range []*kerr.Error{kerr.ThrottlingQuotaExceeded, kerr.NotController} {
 		t.Run("retries after "+code.Message, func(t *testing.T) {
 			fault := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.CreateTopics}, Times: 1, Error: code})
-			if err := topics.Create(ctx, []admin.NewTopic{{Name: code.Message, Partitions: 1, ReplicationFactor: 1}}, false); err != nil || fault.Count() != 1 {
+			err := topics.Create(ctx, c, []topics.NewTopic{{Name: code.Message, Partitions: 1, ReplicationFactor: 1}}, false)
+			if err != nil || fault.Count() != 1 {
 				t.Errorf("got %v after %d faults", err, fault.Count())
 			}
-			if _, err := topics.Metadata(ctx, code.Message); err != nil {
+			if _, err := topics.Metadata(ctx, c, code.Message); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	t.Run("waits until the topic is visible", func(t *testing.T) {
 		fault := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Metadata}, Times: 3, Error: kerr.UnknownTopicOrPartition})
-		if err := topics.Create(ctx, []admin.NewTopic{{Name: "late", Partitions: 1, ReplicationFactor: 1}}, false); err != nil || fault.Count() != 3 {
+		if err := topics.Create(ctx, c, []topics.NewTopic{{Name: "late", Partitions: 1, ReplicationFactor: 1}}, false); err != nil || fault.Count() != 3 {
 			t.Errorf("got %v after %d responses without the topic", err, fault.Count())
 		}
 	})
@@ -76,13 +77,11 @@ func TestTopicConfigsHaveDefaultsAndBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	topics := c.Topics()
-	defer topics.Close()
 	own := map[string]string{"retention.ms": "1000", "cleanup.policy": "compact", "retention.bytes": "-1"}
-	if err := topics.Create(ctx, []admin.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1, Configs: own}}, false); err != nil {
+	if err := topics.Create(ctx, c, []topics.NewTopic{{Name: "orders", Partitions: 1, ReplicationFactor: 1, Configs: own}}, false); err != nil {
 		t.Fatal(err)
 	}
-	configs, err := topics.Configs(ctx, "orders")
+	configs, err := topics.Configs(ctx, c, "orders")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +95,7 @@ func TestTopicConfigsHaveDefaultsAndBatch(t *testing.T) {
 			t.Errorf("the default of %s is %q, want %q", key, defaults[key], want)
 		}
 	}
-	values, err := topics.ConfigValues(ctx, []string{"orders", "missing"}, "retention.ms", "segment.bytes")
+	values, err := topics.ConfigValues(ctx, c, []string{"orders", "missing"}, "retention.ms", "segment.bytes")
 	want := map[string]map[string]string{"orders": {"retention.ms": "1000", "segment.bytes": "2097152"}}
 	if err != nil || !reflect.DeepEqual(values, want) {
 		t.Errorf("got %v, %v, want %v", values, err, want)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 )
 
 // TestWatchGroup checks the events for a group's creation, its assignment changes and their causes, and that the watch ends when its context is
@@ -25,14 +25,14 @@ func TestWatchGroup(t *testing.T) {
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: []byte("x")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	events, ended := make(chan admin.GroupEvent, 1000), make(chan error, 1)
+	events, ended := make(chan groups.Event, 1000), make(chan error, 1)
 	watching, stop := context.WithCancel(ctx)
 	go func() {
-		ended <- c.WatchGroup(watching, "billing", func(e admin.GroupEvent) error { events <- e; return nil })
+		ended <- groups.Watch(watching, c, "billing", func(e groups.Event) error { events <- e; return nil })
 	}()
-	await := func(what string, is func(*admin.GroupEvent) bool) {
+	await := func(what string, is func(*groups.Event) bool) {
 		t.Helper()
-		var seen []admin.GroupEvent
+		var seen []groups.Event
 		for {
 			select {
 			case e := <-events:
@@ -59,20 +59,20 @@ func TestWatchGroup(t *testing.T) {
 		}()
 		return func() { reader.Close(); <-polled }
 	}
-	await("the group does not exist", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupUnknown })
+	await("the group does not exist", func(e *groups.Event) bool { return e.Kind == groups.GroupUnknown })
 	defer join("one")()
-	await("member one has all partitions", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Taken) == 4 })
-	await("the group is stable and has lag", func(e *admin.GroupEvent) bool {
-		return e.Kind == admin.GroupIs && e.State == "Stable" && *e.Members == 1 && *e.TotalLag == 1
+	await("member one has all partitions", func(e *groups.Event) bool { return e.ClientID == "one" && len(e.Taken) == 4 })
+	await("the group is stable and has lag", func(e *groups.Event) bool {
+		return e.Kind == groups.GroupIs && e.State == "Stable" && *e.Members == 1 && *e.TotalLag == 1
 	})
 	leave := join("two")
-	await("the cause of the rebalance", func(e *admin.GroupEvent) bool {
-		return e.Kind == admin.GroupRebalanced && e.Reason == "two at 127.0.0.1 joined"
+	await("the cause of the rebalance", func(e *groups.Event) bool {
+		return e.Kind == groups.GroupRebalanced && e.Reason == "two at 127.0.0.1 joined"
 	})
-	await("member one loses half of the partitions", func(e *admin.GroupEvent) bool { return e.ClientID == "one" && len(e.Revoked) == 2 })
+	await("member one loses half of the partitions", func(e *groups.Event) bool { return e.ClientID == "one" && len(e.Revoked) == 2 })
 	leave()
-	await("member two has left", func(e *admin.GroupEvent) bool { return e.Kind == admin.GroupLeft && e.ClientID == "two" })
-	await("member one has all partitions again", func(e *admin.GroupEvent) bool {
+	await("member two has left", func(e *groups.Event) bool { return e.Kind == groups.GroupLeft && e.ClientID == "two" })
+	await("member one has all partitions again", func(e *groups.Event) bool {
 		return e.ClientID == "one" && slices.Contains([]int{2, 4}, len(e.Taken))
 	})
 	stop()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/undelete"
 	"kvorum/console/web"
 )
 
@@ -117,7 +118,7 @@ func TestActions(t *testing.T) {
 	}
 	shows("/topics/fruit", http.StatusNotFound, "")
 	text := shows("/deleted", http.StatusOK, `"fruit"`)
-	var deleted []admin.DeletedTopic
+	var deleted []undelete.DeletedTopic
 	if err := json.Unmarshal([]byte(text), &deleted); err != nil || len(deleted) != 1 {
 		t.Fatalf("%v: %s", err, text)
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/kafka"
 )
@@ -117,7 +119,7 @@ func TestReassignmentsShowTheirProgress(t *testing.T) {
 	w := watchCluster(t, 2)
 	containsAll(t, w.page("/reassignments"), "No partitions are being reassigned", "data-follow")
 	w.brokers.Stop(2) // The new replica cannot catch up until its broker is back.
-	awaitData(w, "/brokers", func(l brokerList) bool { return l.Brokers[1].State == admin.BrokerDown })
+	awaitData(w, "/brokers", func(l brokerList) bool { return l.Brokers[1].State == cluster.BrokerDown })
 	client := w.client()
 	_, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "orders")
 	w.check(err)
@@ -126,10 +128,10 @@ func TestReassignmentsShowTheirProgress(t *testing.T) {
 	move.Assign("orders", 0, []int32{2})
 	_, err = kadm.NewClient(client).AlterPartitionAssignments(t.Context(), move)
 	w.check(err)
-	awaitData(w, "/reassignments", func(all []admin.Moving) bool { return len(all) == 1 && all[0].Bytes > 0 && all[0].Copied == 0 })
+	awaitData(w, "/reassignments", func(all []reassign.Moving) bool { return len(all) == 1 && all[0].Bytes > 0 && all[0].Copied == 0 })
 	containsAll(t, w.page("/reassignments"), `href="/topics/orders"`, `href="/brokers/2"`, "0% of ", "0 of 1")
 	w.check(w.brokers.Start(t.Context(), 2))
-	awaitData(w, "/reassignments", func(all []admin.Moving) bool { return len(all) == 0 })
+	awaitData(w, "/reassignments", func(all []reassign.Moving) bool { return len(all) == 0 })
 }
 
 func TestTransactionsMarkHangingOnes(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/timeline"
 	"kvorum/internal/kafka"
@@ -54,10 +55,8 @@ func TestTimelineShowsOldAndNewValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
-	topics := cluster.Topics()
-	defer topics.Close()
 	for _, ms := range []string{"604800000", "86400000"} {
-		if err := topics.AlterConfigs(t.Context(), "orders", map[string]string{"retention.ms": ms}, nil, false); err != nil {
+		if err := topics.AlterConfigs(t.Context(), cluster, "orders", map[string]string{"retention.ms": ms}, nil, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -85,10 +84,8 @@ func TestTimelineTakesOldValuesFromSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
-	topics := cluster.Topics()
-	defer topics.Close()
 	for changes := 1; changes < timeline.MaxEvents; changes++ {
-		if err := topics.AlterConfigs(t.Context(), "orders", map[string]string{"retention.ms": fmt.Sprint(changes)}, nil, false); err != nil {
+		if err := topics.AlterConfigs(t.Context(), cluster, "orders", map[string]string{"retention.ms": fmt.Sprint(changes)}, nil, false); err != nil {
 			t.Fatal(err)
 		}
 		var tl timeline.Page

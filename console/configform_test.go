@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 	"kvorum/console/configform"
 	"kvorum/console/markup"
 )
@@ -71,9 +71,9 @@ func FuzzInputsPreserveValues(f *testing.F) {
 }
 
 func TestInheritedValuesAreConvertedToTheConfigsUnit(t *testing.T) {
-	f := configform.ForTopic([]admin.ConfigDescription{{
+	f := configform.ForTopic([]cluster.ConfigDescription{{
 		Key: "retention.ms", Value: new("5"), Source: kmsg.ConfigSourceDynamicTopicConfig, Documentation: "Use <code>a</code> &amp; <name>.<p>More.</p>",
-		Synonyms: []admin.ConfigSynonym{
+		Synonyms: []cluster.ConfigSynonym{
 			{Key: "retention.ms", Value: new("5"), Source: kmsg.ConfigSourceDynamicTopicConfig},
 			{Key: "log.retention.minutes", Value: new("2"), Source: kmsg.ConfigSourceStaticBrokerConfig},
 			{Key: "log.retention.hours", Value: new("168"), Source: kmsg.ConfigSourceDefaultConfig},

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/net/html"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
 )
 
 // htmlForm is a form with the values that a browser would submit.
@@ -116,9 +117,9 @@ func openAsOperator(t *testing.T) (*browser, *apiClient, *admin.Cluster) {
 }
 
 // overridesOf returns the overrides of a topic or a broker, as KEY=VALUE separated by spaces.
-func overridesOf(t *testing.T, cluster *admin.Cluster, kind kmsg.ConfigResourceType, name string) string {
+func overridesOf(t *testing.T, c *admin.Cluster, kind kmsg.ConfigResourceType, name string) string {
 	t.Helper()
-	all, err := cluster.DescribeConfigs(t.Context(), kind, name)
+	all, err := cluster.DescribeConfigs(t.Context(), c, kind, name)
 	if err != nil {
 		t.Fatal(err)
 	}

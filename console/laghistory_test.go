@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/laghistory"
 )
 
-func group(name string, lag int64, topics ...string) admin.GroupSummary {
-	g := admin.GroupSummary{Name: name, TotalLag: lag}
+func group(name string, lag int64, topics ...string) groups.Summary {
+	g := groups.Summary{Name: name, TotalLag: lag}
 	for _, topic := range topics {
-		g.Topics = append(g.Topics, admin.GroupTopicLag{Topic: topic})
+		g.Topics = append(g.Topics, groups.TopicLag{Topic: topic})
 	}
 	return g
 }
@@ -20,8 +20,8 @@ func point(timeMs, lag int64, incomplete bool) laghistory.Point {
 	return laghistory.Point{TimeMs: timeMs, Lag: lag, Incomplete: incomplete}
 }
 
-func record(h *laghistory.History, timeMs int64, groups ...admin.GroupSummary) {
-	h.Record(timeMs, groups, true)
+func record(h *laghistory.History, timeMs int64, summaries ...groups.Summary) {
+	h.Record(timeMs, summaries, true)
 }
 
 func expect(t *testing.T, got []laghistory.Point, want ...laghistory.Point) {

@@ -15,7 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/groups"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/console/widget"
@@ -200,26 +201,26 @@ func TestGroupsAreAuthorizedAsTheUser(t *testing.T) {
 }
 
 func TestSumsThatOmitPartitionsAreMarked(t *testing.T) {
-	partitions := []admin.Partition{{Replicas: []int32{1, 2}, Start: new(int64(5)), End: new(int64(12))}, {ID: 1, Leader: -1, Replicas: []int32{2}}}
+	partitions := []topics.Partition{{Replicas: []int32{1, 2}, Start: new(int64(5)), End: new(int64(12))}, {ID: 1, Leader: -1, Replicas: []int32{2}}}
 	var f topicFigures
 	f.countRecords(partitions)
-	f.sumSizes(partitions, []admin.ReplicaSize{{Broker: 1, Bytes: 2048}})
+	f.sumSizes(partitions, []topics.ReplicaSize{{Broker: 1, Bytes: 2048}})
 	if got := markup.PlainText(markup.Parts{f.showRecords(), markup.Text("; "), f.showSize()}); got != "incomplete 7; incomplete 2 KiB" {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestOfflineAndUncommittedPartitionsAreLabeled(t *testing.T) {
-	if got := markup.PlainText(replicaOf(&admin.Partition{Leader: -1, Replicas: []int32{2}, ISR: []int32{2}}, 2, 0)); got != "offline" {
+	if got := markup.PlainText(replicaOf(&topics.Partition{Leader: -1, Replicas: []int32{2}, ISR: []int32{2}}, 2, 0)); got != "offline" {
 		t.Errorf("the last replica of an offline partition is %q", got)
 	}
 	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/groups/new", nil)}
-	containsAll(t, markup.PlainText(offsetsTable(v, &admin.Group{Offsets: []admin.GroupOffset{{Committed: -1, End: 9, Lag: 9}}})), "9no committed offset")
+	containsAll(t, markup.PlainText(offsetsTable(v, &groups.Group{Offsets: []groups.Offset{{Committed: -1, End: 9, Lag: 9}}})), "9no committed offset")
 }
 
 func TestOutageDoesNotDistortTheCharts(t *testing.T) {
 	var history chartHistory
-	for i, totals := range []admin.Totals{
+	for i, totals := range []groups.Totals{
 		{Ends: map[string]int64{"orders": 1_000_000}},
 		{Ends: map[string]int64{"orders": 500_000}, UnavailablePartitions: 1},
 		{Ends: map[string]int64{"orders": 1_000_030}, Lag: 2343, LagIncomplete: true},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/groups"
 	"kvorum/console/markup"
 )
 
@@ -17,7 +18,7 @@ func TestChartHistoryIsBounded(t *testing.T) {
 		if i%2 == 1 {
 			ends["restored"] = 1 << 40
 		}
-		p.add(&admin.Totals{Time: now, Ends: ends, Lag: i, Answer: time.Millisecond}, nil)
+		p.add(&groups.Totals{Time: now, Ends: ends, Lag: i, Answer: time.Millisecond}, nil)
 		now = now.Add(30 * time.Second)
 	}
 	all := p.all()
@@ -44,7 +45,7 @@ func TestClusterTotals(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer cluster.Close()
-	l, err := cluster.Totals(t.Context())
+	l, err := groups.SumOffsets(t.Context(), cluster)
 	if err != nil || l.Ends["orders"] != 2 || l.Lag != 2 || l.Answer <= 0 {
 		t.Errorf("%+v, %v", l, err)
 	}
@@ -59,7 +60,7 @@ func TestNodeSamples(t *testing.T) {
 		{Requests: 1300, Writes: map[float64]uint64{0.001: 98, 0.002: 999, 0.004: 1000, all: 1100}},
 		{Requests: 1301, Writes: map[float64]uint64{0.001: 98, 0.002: 999, 0.004: 1000, all: 1101}},
 	} {
-		p.add(&admin.Totals{Time: time.UnixMilli(int64(i) * 30_000)}, s)
+		p.add(&groups.Totals{Time: time.UnixMilli(int64(i) * 30_000)}, s)
 	}
 	for i, want := range []nodeSample{{10, 2}, {0, 0}, {1.0 / 30, 4}} {
 		if got := *p.all()[i].Node; got != want {

@@ -6,14 +6,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/console/lockout"
 )
 
-var clusterResource = admin.ACLResource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral}
+var clusterResource = security.ACLResource{Type: kmsg.ACLResourceTypeCluster, Name: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral}
 
 // acls parses cluster ACLs of the form "+user OPERATION host" (ALLOW) or "-user OPERATION host" (DENY), separated by commas.
-func acls(t *testing.T, text string) (all []admin.ACL) {
+func acls(t *testing.T, text string) (all []security.ACL) {
 	t.Helper()
 	for entry := range strings.SplitSeq(text, ",") {
 		words := strings.Fields(entry)
@@ -24,7 +24,9 @@ func acls(t *testing.T, text string) (all []admin.ACL) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := admin.ACL{ACLResource: clusterResource, Principal: "User:" + words[0][1:], Host: words[2], Operation: operation, Permission: kmsg.ACLPermissionTypeAllow}
+		a := security.ACL{
+			ACLResource: clusterResource, Principal: "User:" + words[0][1:], Host: words[2], Operation: operation, Permission: kmsg.ACLPermissionTypeAllow,
+		}
 		if words[0][0] == '-' {
 			a.Permission = kmsg.ACLPermissionTypeDeny
 		}
@@ -46,10 +48,10 @@ func checkWarnings(t *testing.T, got []string, want ...string) {
 }
 
 func TestACLChanges(t *testing.T) {
-	strict, permissive := &admin.Authorizer{SuperUsers: []string{"User:root"}}, &admin.Authorizer{AllowEveryone: true}
+	strict, permissive := &security.Authorizer{SuperUsers: []string{"User:root"}}, &security.Authorizer{AllowEveryone: true}
 	for _, c := range []struct {
 		name                       string
-		authorizer                 *admin.Authorizer
+		authorizer                 *security.Authorizer
 		operator                   string
 		existing, created, deleted string
 		want                       []string
@@ -89,7 +91,7 @@ func TestDenyForEveryPrincipal(t *testing.T) {
 
 func TestCredentialChanges(t *testing.T) {
 	c := lockout.Cluster{ACLs: acls(t, "+me ALTER *, +node CLUSTER_ACTION 10.0.0.1"),
-		Authorizer: &admin.Authorizer{SuperUsers: []string{"User:root"}}, Operator: "User:me"}
+		Authorizer: &security.Authorizer{SuperUsers: []string{"User:root"}}, Operator: "User:me"}
 	checkWarnings(t, c.ChangeCredentials("me"), "locks you out")
 	checkWarnings(t, c.ChangeCredentials("node"), "lock out the nodes")
 	checkWarnings(t, c.ChangeCredentials("root"), "lock out the nodes")

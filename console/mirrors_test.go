@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/admin/mirrors"
 	"kvorum/broker/kvorumtest"
 	"kvorum/protocol/mirror"
@@ -72,7 +73,7 @@ func TestMirrorPagesFollowAMirrorToItsEnd(t *testing.T) {
 	api.do("/mirrors/dr/resume", payments)
 	awaitTopic("payments", inState(mirror.StateGap))
 	containsAll(t, w.page("/mirrors/dr"), ">gap<", "<code>kvorum mirror resume dr --topics payments --accept-gap</code>")
-	awaitData(w, "/cluster", func(o struct{ Health *admin.Health }) bool { return o.Health != nil && !o.Health.Healthy })
+	awaitData(w, "/cluster", func(o struct{ Health *health.Report }) bool { return o.Health != nil && !o.Health.Healthy })
 
 	api.do("/mirrors/dr/promote", url.Values{"topics": {"orders"}})
 	w.check(w.client().ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
@@ -85,7 +86,7 @@ func TestMirrorPagesFollowAMirrorToItsEnd(t *testing.T) {
 	}
 	awaitTopic("payments", inState(mirrors.StatePromoted))
 	containsAll(t, w.page("/mirrors/dr"), "Mirroring has ended", ">failover<", "!>Pause<", noAlert)
-	awaitData(w, "/cluster", func(o struct{ Health *admin.Health }) bool { return o.Health != nil && o.Health.Healthy })
+	awaitData(w, "/cluster", func(o struct{ Health *health.Report }) bool { return o.Health != nil && o.Health.Healthy })
 }
 
 func TestMirrorActionsNeedAlterOnTheCluster(t *testing.T) {

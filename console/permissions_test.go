@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"kvorum/admin"
+	"kvorum/admin/cluster"
+	"kvorum/admin/security"
 	"kvorum/console/securitypages"
 	"kvorum/console/web"
 )
@@ -66,7 +68,7 @@ func (u *restrictedUser) check(err error) {
 func (u *restrictedUser) applied(_ any, err error) {
 	u.Helper()
 	u.check(err)
-	_, err = u.cluster.AwaitApplied(u.Context())
+	_, err = cluster.AwaitApplied(u.Context(), u.cluster)
 	u.check(err)
 }
 
@@ -204,9 +206,9 @@ func TestClusterActionsNeedTheirPermission(t *testing.T) {
 	u.allow(kadm.OpDescribeConfigs, cluster().Topics("orders"))
 	u.applied(u.boss.CreateACLs(t.Context(),
 		kadm.NewACLs().Topics("a", "b").Allow("User:bob").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)))
-	u.applied(nil, u.cluster.SetPassword(t.Context(), "bob", "secret", []string{"SCRAM-SHA-256"}, 0))
-	u.applied(nil, u.cluster.AlterQuota(t.Context(), admin.QuotaEntity{User: "bob"}, map[string]float64{"request_percentage": 50}, nil, false))
-	acls, err := u.cluster.ACLs(t.Context(), admin.ACL{Principal: "User:bob"})
+	u.applied(nil, security.SetPassword(t.Context(), u.cluster, "bob", "secret", []string{"SCRAM-SHA-256"}, 0))
+	u.applied(nil, security.AlterQuota(t.Context(), u.cluster, security.QuotaEntity{User: "bob"}, map[string]float64{"request_percentage": 50}, nil, false))
+	acls, err := security.ACLs(t.Context(), u.cluster, security.ACL{Principal: "User:bob"})
 	u.check(err)
 	for _, group := range []struct {
 		operation kadm.ACLOperation

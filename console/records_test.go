@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr/srfake"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/admin/schemas"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/browse"
@@ -127,7 +128,7 @@ func jsonValues[T any](c *recordConsole, path string) (all []T) {
 
 // recordsResponse is a recordPage as a client decodes it.
 type recordsResponse struct {
-	Records []admin.Record
+	Records []records.Record
 	Report  struct {
 		browse.Counts
 		Complete     bool
@@ -139,7 +140,7 @@ func (c *recordConsole) list() {
 	for query, want := range map[string][2]int{
 		"": {eventCount - 100, eventCount - 1}, "from=start&limit=x": {0, 99}, "partition=0": {eventCount - 240, eventCount - 12}, "q=:7}": {7, 7},
 	} {
-		records := jsonValues[[]admin.Record](c, "/api/v1/topics/events/records?"+query)[0]
+		records := jsonValues[[]records.Record](c, "/api/v1/topics/events/records?"+query)[0]
 		if got := *records[0].Value + *records[len(records)-1].Value; got != fmt.Sprintf(`{"n":%d}{"n":%d}`, want[0], want[1]) {
 			c.Errorf("?%s: the first and last records are %s, want %v", query, got, want)
 		}
@@ -147,18 +148,18 @@ func (c *recordConsole) list() {
 	if _, text := c.get("/api/v1/topics/events/records?q=absent"); text != "[]\n" {
 		c.Errorf("no match: got %s", text)
 	}
-	if records := jsonValues[[]admin.Record](c, "/api/v1/topics/large/records?from=start")[0]; len(records) != browse.MaxPageBytes/900_000+1 {
+	if records := jsonValues[[]records.Record](c, "/api/v1/topics/large/records?from=start")[0]; len(records) != browse.MaxPageBytes/900_000+1 {
 		c.Errorf("a page of large records has %d", len(records))
 	}
 }
 
 // listSearch checks that the array route matches only keys and values, and that a search succeeds regardless of the older records.
 func (c *recordConsole) listSearch() {
-	check := func(path string, records int, truncated string) {
+	check := func(path string, count int, truncated string) {
 		c.Helper()
 		resp := c.open("/api/v1/topics/" + path)
-		var got []admin.Record
-		if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || len(got) != records || resp.Header.Get(truncatedHeader) != truncated {
+		var got []records.Record
+		if err := json.NewDecoder(resp.Body).Decode(&got); err != nil || len(got) != count || resp.Header.Get(truncatedHeader) != truncated {
 			c.Errorf("%.50s: status %d with %d records, truncated %q: %v", path, resp.StatusCode, len(got), resp.Header.Get(truncatedHeader), err)
 		}
 	}
@@ -183,7 +184,7 @@ func (c *recordConsole) search() {
 		"events/records/search?filter=value.n=5&filter=key=null": {`{"n":5}`, browse.Counts{Records: eventCount, Bytes: 28890}},
 		"avro/records/search?filter=value.id=8":                  {`{"id":8}`, browse.Counts{Records: 2, Bytes: 12, Undecoded: 1}},
 	} {
-		var found []admin.Record
+		var found []records.Record
 		events := jsonValues[recordsResponse](c, "/api/v1/topics/"+path)
 		for _, event := range events {
 			found = append(found, event.Records...)
@@ -207,13 +208,13 @@ func (c *recordConsole) downloads() {
 			c.Errorf("%s: %q %v: %v", path, body, resp.Header, err)
 		}
 	}
-	if r := jsonValues[admin.Record](c, "/topics/odd/records/0/0/record")[0]; string(r.ValueBase64) != oddValue {
+	if r := jsonValues[records.Record](c, "/topics/odd/records/0/0/record")[0]; string(r.ValueBase64) != oddValue {
 		c.Errorf("got record %+v", r)
 	}
 	first := jsonValues[recordsResponse](c, "/api/v1/topics/events/records/page")[0]
 	page := jsonValues[recordsResponse](c, "/api/v1/topics/events/records/page?before="+first.Report.Older)[0]
-	exported := jsonValues[admin.Record](c, "/topics/events/records/export?before="+page.Report.Newer+"&after="+page.Report.Older)
-	if len(exported) != 50 || !slices.EqualFunc(exported, page.Records, func(a, b admin.Record) bool { return *a.Value == *b.Value }) {
+	exported := jsonValues[records.Record](c, "/topics/events/records/export?before="+page.Report.Newer+"&after="+page.Report.Older)
+	if len(exported) != 50 || !slices.EqualFunc(exported, page.Records, func(a, b records.Record) bool { return *a.Value == *b.Value }) {
 		c.Errorf("the download has %d records and differs from the page", len(exported))
 	}
 	for path, want := range map[string]int{"events/records/export?filter=value.n~0$": eventCount / 10, "large/records/export": browse.MaxPageBytes/900_000 + 4} {
@@ -333,8 +334,8 @@ func TestRecordsAreReadAsTheLoggedInPrincipal(t *testing.T) {
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpDescribe, kadm.NewACLs().Topics("hidden"))
 	u.allow(kadm.OpRead, kadm.NewACLs().Topics("orders"))
-	how := &admin.Produce{Topic: "hidden", Acks: "all", Compression: "none", MaxBytes: 1 << 20}
-	_, err := u.cluster.Write(t.Context(), how, &admin.Record{Value: new("first secret")})
+	how := &records.Produce{Topic: "hidden", Acks: "all", Compression: "none", MaxBytes: 1 << 20}
+	_, err := records.WriteOne(t.Context(), u.cluster, how, &records.Record{Value: new("first secret")})
 	u.check(err)
 	u.deniedProduce("orders") // The principal may write to no topic, so the broker denies the producer ID.
 	u.allow(kadm.OpWrite, kadm.NewACLs().Topics("orders"))

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
+	"kvorum/admin/topics"
 	"kvorum/console/markup"
 	"kvorum/console/web"
 	"kvorum/internal/kafka"
@@ -42,11 +42,11 @@ func TestEveryMigrationStateHasPhase(t *testing.T) {
 func TestPartitionMatrix(t *testing.T) {
 	start, end := int64(10), int64(1_234_567)
 	d := topicDetails{
-		Topic: admin.Topic{Name: "orders", Partitions: []admin.Partition{
+		Topic: topics.Topic{Name: "orders", Partitions: []topics.Partition{
 			{ID: 0, Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Start: &start, End: &end},
 			{ID: 1, Leader: -1, Replicas: []int32{5}, ISR: []int32{}},
 		}},
-		Replicas: []admin.ReplicaSize{{Partition: 0, Broker: 1, Bytes: 5000}, {Partition: 0, Broker: 3, Bytes: 4000, Lag: 2000}},
+		Replicas: []topics.ReplicaSize{{Partition: 0, Broker: 1, Bytes: 5000}, {Partition: 0, Broker: 3, Bytes: 4000, Lag: 2000}},
 	}
 	v := &web.Request{Request: httptest.NewRequest(http.MethodGet, "/topics/orders", nil)}
 	page := renderHTML(showTopic(v, d))

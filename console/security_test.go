@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/broker/kvorumtest"
 	"kvorum/console/markup"
 	"kvorum/console/securitypages"
@@ -27,19 +28,19 @@ func TestDeletionRemovesOnlyThePreviewedACL(t *testing.T) {
 	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
-	base := admin.ACL{ACLResource: admin.ACLResource{Type: kmsg.ACLResourceTypeGroup, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral},
+	base := security.ACL{ACLResource: security.ACLResource{Type: kmsg.ACLResourceTypeGroup, Name: "*", Pattern: kmsg.ACLResourcePatternTypeLiteral},
 		Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, Permission: kmsg.ACLPermissionTypeAllow}
-	similar := slices.Repeat([]admin.ACL{base}, 7)
+	similar := slices.Repeat([]security.ACL{base}, 7)
 	similar[0].Name, similar[1].Pattern, similar[2].Principal = xssPayload+"\r\xff", kmsg.ACLResourcePatternTypePrefixed, "User:"+xssPayload
 	similar[3].Host, similar[4].Operation, similar[5].Permission = "10.0.0.1", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeDeny
-	u.applied(nil, u.cluster.CreateACLs(t.Context(), similar))
+	u.applied(nil, security.CreateACLs(t.Context(), u.cluster, similar))
 	u.sees(aclsRoute, "&lt;script&gt;", "!<script>")
 	u.sees("/security?group.sort=-resource", "&lt;script&gt;", "!<script>")
 	for len(similar) > 0 {
 		deleted := similar[len(similar)-1]
 		similar = similar[:len(similar)-1]
 		containsAll(t, u.openForm(aclsRoute, securitypages.ACLID(deleted)+"/delete").apply(), `class="destructive"`, "!<script>", `!class="warning"`)
-		left, err := u.cluster.ACLs(t.Context(), admin.ACL{ACLResource: admin.ACLResource{Type: base.Type}})
+		left, err := security.ACLs(t.Context(), u.cluster, security.ACL{ACLResource: security.ACLResource{Type: base.Type}})
 		if u.check(err); len(left) != len(similar) || slices.Contains(left, deleted) {
 			t.Fatalf("after deleting %s, these ACLs remain: %v", deleted, left)
 		}
@@ -51,9 +52,9 @@ func TestACLsAreCreatedAndChanged(t *testing.T) {
 	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAlter, kadm.NewACLs().Clusters())
-	has := func(want string) []admin.ACL {
+	has := func(want string) []security.ACL {
 		t.Helper()
-		all, err := u.cluster.ACLs(t.Context(), admin.ACL{Principal: "User:bob"})
+		all, err := security.ACLs(t.Context(), u.cluster, security.ACL{Principal: "User:bob"})
 		if u.check(err); fmt.Sprint(all) != want {
 			t.Fatalf("got ACLs %v, want %s", all, want)
 		}
@@ -80,16 +81,16 @@ func TestPreviewsWarnOfLockouts(t *testing.T) {
 	t.Parallel()
 	u := newRestrictedUser(t)
 	u.allow(kadm.OpAll, kadm.NewACLs().Clusters())
-	own, err := u.cluster.ACLs(t.Context(), admin.ACL{})
+	own, err := security.ACLs(t.Context(), u.cluster, security.ACL{})
 	u.check(err)
 	containsAll(t, u.openForm(aclsRoute, securitypages.ACLID(own[0])+"/delete").submit(http.StatusOK), "locks you out")
 	// A warning that arises after the preview stops the confirmation.
 	redundant := own[0]
 	redundant.Operation = kmsg.ACLOperationAlter
-	u.applied(nil, u.cluster.CreateACLs(t.Context(), []admin.ACL{redundant}))
+	u.applied(nil, security.CreateACLs(t.Context(), u.cluster, []security.ACL{redundant}))
 	preview := u.openForm(aclsRoute, securitypages.ACLID(own[0])+"/delete").submit(http.StatusOK)
 	containsAll(t, preview, "!locks you out")
-	u.applied(u.cluster.DeleteACLs(t.Context(), []admin.ACL{redundant}))
+	u.applied(security.DeleteACLs(t.Context(), u.cluster, []security.ACL{redundant}))
 	containsAll(t, u.formIn(preview, "/delete").submit(http.StatusConflict), "locks you out")
 	deny := func(principal string) string {
 		return u.openForm("/security/create-acl", aclsRoute).submit(http.StatusOK, "principal", principal, "permission", "DENY", "resource_type", "CLUSTER",
@@ -98,7 +99,7 @@ func TestPreviewsWarnOfLockouts(t *testing.T) {
 	containsAll(t, deny("User:*"), "locks you out", "can lock out the nodes", `class="destructive"`)
 	containsAll(t, deny("User:bob"), `!class="warning"`)
 	for user, warning := range map[string]string{"anna": "locks you out", "node": "can lock out the nodes", "bob": `!class="warning"`} {
-		u.applied(nil, u.cluster.SetPassword(t.Context(), user, "secret", []string{"SCRAM-SHA-256"}, 0))
+		u.applied(nil, security.SetPassword(t.Context(), u.cluster, user, "secret", []string{"SCRAM-SHA-256"}, 0))
 		containsAll(t, u.openForm(usersRoute, "/"+user+"/delete").submit(http.StatusOK), warning)
 		containsAll(t, u.openForm(usersRoute+"/"+user, "/"+user).submit(http.StatusOK, "password", "x", "repeated", "x"), warning)
 	}
@@ -151,7 +152,7 @@ func TestQuotasAreCreatedChangedAndDeleted(t *testing.T) {
 	b, other, cluster := openAsOperator(t)
 	has := func(want string) {
 		t.Helper()
-		all, err := cluster.Quotas(t.Context(), admin.QuotaEntity{})
+		all, err := security.Quotas(t.Context(), cluster, security.QuotaEntity{})
 		var got []string
 		for _, q := range all {
 			got = append(got, fmt.Sprint(q.ClientID, q.Limits))

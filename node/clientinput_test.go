@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/undelete"
 	"kvorum/config"
 	"kvorum/internal/loglimit"
 	"kvorum/node"
@@ -136,11 +137,11 @@ func TestDeletedTopicsRequireTopicPermissions(t *testing.T) {
 		want      string
 	}{{kadm.OpDescribe, "needs DESCRIBE_CONFIGS"}, {kadm.OpDescribeConfigs, "requires DELETE"}, {kadm.OpDelete, ""}} {
 		grant(kadm.NewACLs().ResourcePatternType(kadm.ACLPatternLiteral).Topics("orders").Operations(step.operation))
-		if _, err := access.PurgeTopic(ctx, "orders"); (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
+		if _, err := undelete.PurgeTopic(ctx, access, "orders"); (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
 			t.Errorf("with %s: got error %v, want %q", step.operation, err, step.want)
 		}
 	}
-	if _, err := access.PurgeTopic(ctx, "oapJ-ZjVT2CS8i1wBqAv2Q"); err == nil || !strings.Contains(err.Error(), "DELETE on the cluster") {
+	if _, err := undelete.PurgeTopic(ctx, access, "oapJ-ZjVT2CS8i1wBqAv2Q"); err == nil || !strings.Contains(err.Error(), "DELETE on the cluster") {
 		t.Errorf("purging an unknown topic ID: got error %v", err)
 	}
 	if log := stop(); strings.Count(log, "api=DeletedTopics") != 3 || strings.Count(log, "topic:orders (purge)") != 2 {

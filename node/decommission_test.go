@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
@@ -32,7 +32,7 @@ func TestDecommissionedCombinedNodeRemainsController(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := (&admin.Format{ClusterID: at.ClusterID, NodeID: 2, LogDirs: other.LogDirs, MetadataLogDir: other.MetadataLogDir}).Run(); err != nil {
+	if _, err := (&storage.Format{ClusterID: at.ClusterID, NodeID: 2, LogDirs: other.LogDirs, MetadataLogDir: other.MetadataLogDir}).Run(); err != nil {
 		t.Fatal(err)
 	}
 	_, stopOther := run(t, other)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	_ "kvorum/internal/testkit/testdisk" // The nodes must not depend on how full the machine's disk is.
@@ -66,7 +66,7 @@ func combinedAt(t *testing.T, level image.MetadataVersion, lines ...string) *con
 // format formats a controller's directories for a new cluster.
 func format(t *testing.T, cfg *config.Node, level image.MetadataVersion) {
 	t.Helper()
-	f := &admin.Format{
+	f := &storage.Format{
 		ClusterID: kafka.UUID{1, 2, 3}.String(), NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, Controller: true,
 		Voters: []nodedir.Voter{{ID: cfg.ID, Host: "127.0.0.1", Port: 1, Listener: "CONTROLLER"}},
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/metadatalog/image"
 )
 
@@ -58,15 +59,15 @@ func TestUpgradeRegistersLogDirectories(t *testing.T) {
 func metadataOf(ctx context.Context, t *testing.T, controller string) *image.Image {
 	t.Helper()
 	dir := t.TempDir()
-	if err := admin.FetchMetadata(ctx, controller, testTimeout, dir); err != nil {
+	if err := metadata.Fetch(ctx, admin.Access{Brokers: []string{controller}, Timeout: testTimeout}, dir); err != nil {
 		t.Fatal(err)
 	}
-	m, err := admin.OpenMetadata(dir)
+	m, err := metadata.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = m.Close() }()
-	state, err := m.StateAt(admin.EndOfLog)
+	state, err := m.StateAt(metadata.EndOfLog)
 	if err != nil {
 		t.Fatal(err)
 	}

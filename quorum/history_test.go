@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testkit/testseeds"
 	"kvorum/metadatalog/image"
@@ -37,7 +37,7 @@ func TestMetadataAtEveryOffset(t *testing.T) {
 	if err := w.store.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m, err := admin.OpenMetadata(w.cfg.SnapshotDir)
+	m, err := metadata.Open(w.cfg.SnapshotDir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func TestMetadataAtEveryOffset(t *testing.T) {
 		topics = max(topics, im.TopicCount())
 		want := *state
 		want.Image = im
-		if err := admin.Diff(state, &want, "/", func(d admin.Difference) error { return fmt.Errorf("%+v", d) }); err != nil {
+		if err := metadata.Diff(state, &want, "/", func(d metadata.Difference) error { return fmt.Errorf("%+v", d) }); err != nil {
 			t.Errorf("offset %d: %v", at, err)
 		}
 	}

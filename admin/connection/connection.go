@@ -1,7 +1,7 @@
 // Package connection declares the two parameter types through which the packages below admin receive a connection. You rarely need to import it: pass
 // the *admin.Cluster that [kvorum/admin.Connect] returns, or a [kvorum/admin.Access].
 //
-// The types are interfaces only because package admin imports those packages, so they cannot import it. You cannot implement them.
+// The types are interfaces so that those packages can also pass their internal connections to each other. You cannot implement them.
 package connection
 
 import "kvorum/admin/internal/conn"

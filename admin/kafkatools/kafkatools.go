@@ -54,14 +54,14 @@ func (c *Cluster) ListOffsets(ctx context.Context, partitions kadm.TopicsSet, ti
 }
 
 // AtOffset returns the position of an absolute offset.
-func AtOffset(offset int64) admin.OffsetAt { return offsets.AtOffset(offset) }
+func AtOffset(offset int64) offsets.Position { return offsets.AtOffset(offset) }
 
 // AtTime returns the position of the first record at or after t.
-func AtTime(t time.Time) admin.OffsetAt { return offsets.AtTime(t) }
+func AtTime(t time.Time) offsets.Position { return offsets.AtTime(t) }
 
 // ResolveOffsets converts positions to offsets by the same rules as groups.PlanReset, but takes a position for each partition and queries only those
 // partitions. pastEnd holds the partitions that resolved to the end offset because their timestamp is after the last record.
-func (c *Cluster) ResolveOffsets(ctx context.Context, positions map[string]map[int32]admin.OffsetAt) (
+func (c *Cluster) ResolveOffsets(ctx context.Context, positions map[string]map[int32]offsets.Position) (
 	found map[string]map[int32]int64, pastEnd kadm.TopicsSet, err error,
 ) {
 	return rawoffsets.ResolveEach(ctx, c.conn, positions)
@@ -101,9 +101,9 @@ func (c *Cluster) Lag(ctx context.Context, names ...string) (kadm.DescribedGroup
 	return rawgroups.Lags(ctx, c.conn, names)
 }
 
-// CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group. Unlike Seek, it neither looks up the group's type nor
-// checks its current offsets.
-func (c *Cluster) CommitOffsets(ctx context.Context, group string, plan []admin.Seek) error {
+// CommitOffsets commits the New offsets of a plan for a classic, consumer or streams group. Unlike groups.ResetOffsets, it neither looks up the group's
+// type nor checks its current offsets.
+func (c *Cluster) CommitOffsets(ctx context.Context, group string, plan []groups.Seek) error {
 	return groups.CommitOffsets(ctx, c.conn, group, plan)
 }
 
@@ -116,7 +116,7 @@ func (c *Cluster) ShareOffsets(ctx context.Context, group string) ([]ShareOffset
 }
 
 // AlterShareOffsets is like CommitOffsets for a share group. It creates the group if necessary.
-func (c *Cluster) AlterShareOffsets(ctx context.Context, group string, plan []admin.Seek) error {
+func (c *Cluster) AlterShareOffsets(ctx context.Context, group string, plan []groups.Seek) error {
 	return groups.AlterShareOffsets(ctx, c.conn, group, plan)
 }
 
@@ -127,7 +127,7 @@ func (c *Cluster) DeleteShareOffsets(ctx context.Context, group string, topics .
 
 // ReplaceThrottles throttles moves as Apache Kafka's kafka-reassign-partitions does. Unlike Throttle, it overwrites the topics' lists of throttled
 // replicas, so moves must include the reassignments in progress. The throttles last until ClearThrottles or that tool removes them.
-func (c *Cluster) ReplaceThrottles(ctx context.Context, moves []admin.Move, bytesPerSecond int64) error {
+func (c *Cluster) ReplaceThrottles(ctx context.Context, moves []reassign.Move, bytesPerSecond int64) error {
 	return reassign.ReplaceThrottles(ctx, c.conn, moves, bytesPerSecond)
 }
 

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/storage"
 	"kvorum/config"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
@@ -135,7 +135,7 @@ func enterTimeWait(address string) error {
 
 // format formats the node's directories for the cluster. On the controller, it also bootstraps the quorum.
 func format(cfg *config.Node, cluster string) error {
-	f := &admin.Format{
+	f := &storage.Format{
 		ClusterID: cluster, NodeID: cfg.ID, LogDirs: cfg.LogDirs, MetadataLogDir: cfg.MetadataLogDir, Controller: cfg.Controller,
 	}
 	if cfg.Controller {

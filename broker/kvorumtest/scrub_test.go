@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/admin/scrub"
 	"kvorum/broker/kvorumtest"
 	"kvorum/broker/scrub/core"
@@ -280,10 +281,10 @@ func TestMismatchSurvivesRestartsAndIsNotRepaired(t *testing.T) {
 	for broker := range f.dirs {
 		f.restart(broker, func() {})
 	}
-	health, err := f.admin.Health(t.Context())
+	report, err := health.Check(t.Context(), f.admin)
 	f.check(err)
-	if restored() || !slices.ContainsFunc(health.Findings, func(f admin.Finding) bool { return f.Kind == string(problem.ReplicasDiffer) }) {
-		t.Fatalf("restored: %v, health: %+v", restored(), health)
+	if restored() || !slices.ContainsFunc(report.Findings, func(f health.Finding) bool { return f.Kind == string(problem.ReplicasDiffer) }) {
+		t.Fatalf("restored: %v, health: %+v", restored(), report)
 	}
 	f.edit(2, 4, alter)
 	testwait.Until(t, "the mismatch is gone", func() bool { findings, _ := f.await(f.request(false)); return len(findings) == 0 })

@@ -17,6 +17,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/mirrors"
+	"kvorum/admin/setaside"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
@@ -194,7 +195,7 @@ func TestDivergedPartitionIsTruncatedOnlyOnRequest(t *testing.T) {
 	s.await(0, mirror.StateMirroring, 6)
 	s.expect("0=a", "1=b", "2=c", "3=d", "4=e", "5=f")
 	s.must(s.Start(s.ctx, 3))
-	for aside, err := s.admin.ListSetAside(s.ctx); err != nil || len(aside.Copies) != 3; aside, err = s.admin.ListSetAside(s.ctx) {
+	for aside, err := setaside.List(s.ctx, s.admin); err != nil || len(aside.Copies) != 3; aside, err = setaside.List(s.ctx, s.admin) {
 		if time.Sleep(10 * time.Millisecond); s.ctx.Err() != nil {
 			t.Fatalf("set aside: %+v, %v; want a copy on each of the 3 replicas", aside, err)
 		}

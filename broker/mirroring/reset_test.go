@@ -8,6 +8,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/mirrors"
+	"kvorum/admin/undelete"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/mirror"
 )
@@ -29,7 +30,7 @@ func TestProducerResetOutlivesTheMirrorTheTopicAndItsReplicas(t *testing.T) {
 	_, err = client.DeleteTopic(s.ctx, topic)
 	s.must(err)
 	s.eventually("the restore", func() bool {
-		_, err := admin.Access{Brokers: []string{s.Bootstrap}, Timeout: 30 * time.Second}.RestoreTopic(s.ctx, topic, admin.Restoration{})
+		_, err := undelete.RestoreTopic(s.ctx, admin.Access{Brokers: []string{s.Bootstrap}, Timeout: 30 * time.Second}, topic, undelete.Restoration{})
 		return err == nil
 	})
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
+	adminadvice "kvorum/admin/advice"
 	"kvorum/cmd/kvorum/internal/advice"
 )
 
@@ -32,7 +32,7 @@ func TestEachStepHasACommand(t *testing.T) {
 			t.Fatal(err)
 		}
 		steps++
-		how := advice.Command(admin.Advice{Step: admin.Step(text), Topic: "orders"})
+		how := advice.Command(adminadvice.Advice{Step: adminadvice.Step(text), Topic: "orders"})
 		if how == "" {
 			t.Errorf("no command for step %q", text)
 		}

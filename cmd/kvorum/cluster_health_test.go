@@ -12,17 +12,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 )
 
 // awaitHealth repeats `cluster health` until its report satisfies a condition, and returns that report.
-func awaitHealth(t *testing.T, broker string, condition func(*admin.Health) bool) *admin.Health {
+func awaitHealth(t *testing.T, broker string, condition func(*health.Report) bool) *health.Report {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		r, h := kvorum(t, "cluster", "health", "-b", broker, "-o", "json"), new(admin.Health)
+		r, h := kvorum(t, "cluster", "health", "-b", broker, "-o", "json"), new(health.Report)
 		if json.Unmarshal([]byte(r.stdout), h) == nil && condition(h) {
 			if h.Healthy != (r.code == exit.OK) {
 				t.Errorf("healthy is %t and the exit status is %d", h.Healthy, r.code)
@@ -35,8 +35,8 @@ func awaitHealth(t *testing.T, broker string, condition func(*admin.Health) bool
 	}
 }
 
-func findingNamed(findings []admin.Finding, problem string) *admin.Finding {
-	if i := slices.IndexFunc(findings, func(f admin.Finding) bool { return strings.HasPrefix(f.Problem, problem) }); i >= 0 {
+func findingNamed(findings []health.Finding, problem string) *health.Finding {
+	if i := slices.IndexFunc(findings, func(f health.Finding) bool { return strings.HasPrefix(f.Problem, problem) }); i >= 0 {
 		return &findings[i]
 	}
 	return nil
@@ -45,19 +45,19 @@ func findingNamed(findings []admin.Finding, problem string) *admin.Finding {
 func TestEachAdvisoryIsResolvedByItsCommands(t *testing.T) {
 	t.Parallel()
 	broker := kvorumtest.StartCluster(t, 4).Bootstrap
-	awaitHealth(t, broker, func(h *admin.Health) bool { return len(h.Brokers) == 4 && len(h.Warnings) == 0 })
+	awaitHealth(t, broker, func(h *health.Report) bool { return len(h.Brokers) == 4 && len(h.Warnings) == 0 })
 	done(t, "topic", "create", "orders", "--partitions", "2", "--replicas", "1", "-b", broker)
 	done(t, "topic", "create", "own", "--partitions", "1", "--replicas", "1", "-c", "min.insync.replicas=1", "-b", broker)
 	done(t, "topic", "create", "pair", "--partitions", "1", "--replicas", "2", "-b", broker)
 	done(t, "partitions", "move", "orders-0=1", "orders-1=1", "own-0=1", "pair-0=1,2", "-b", broker)
 	for _, advisory := range []string{"no partitions on broker 3, 4", "replication factor 1", "replication factor 2", "min.insync.replicas=1"} {
-		h := awaitHealth(t, broker, func(h *admin.Health) bool { return h.Healthy && findingNamed(h.Warnings, advisory) != nil })
+		h := awaitHealth(t, broker, func(h *health.Report) bool { return h.Healthy && findingNamed(h.Warnings, advisory) != nil })
 		for _, line := range recommendedCommands(findingNamed(h.Warnings, advisory).Remedy) {
 			done(t, line...)
 		}
-		awaitHealth(t, broker, func(h *admin.Health) bool { return h.Healthy && findingNamed(h.Warnings, advisory) == nil })
+		awaitHealth(t, broker, func(h *health.Report) bool { return h.Healthy && findingNamed(h.Warnings, advisory) == nil })
 	}
-	awaitHealth(t, broker, func(h *admin.Health) bool { return len(h.Warnings) == 0 })
+	awaitHealth(t, broker, func(h *health.Report) bool { return len(h.Warnings) == 0 })
 }
 
 func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T) {
@@ -68,7 +68,7 @@ func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T)
 	done(t, "partitions", "move", "orders-0=2,3", "-b", broker)
 	c.Stop(2)
 	c.Stop(3)
-	h := awaitHealth(t, broker, func(h *admin.Health) bool { return findingNamed(h.Findings, "offline") != nil })
+	h := awaitHealth(t, broker, func(h *health.Report) bool { return findingNamed(h.Findings, "offline") != nil })
 	if f := findingNamed(h.Findings, "offline"); len(recommendedCommands(f.Remedy)) > 0 {
 		t.Errorf("an election is recommended although no replica is reachable: %s", f.Remedy)
 	}
@@ -76,7 +76,7 @@ func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T)
 	if err := c.Start(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	h = awaitHealth(t, broker, func(h *admin.Health) bool { return slices.Contains(h.Brokers, 2) })
+	h = awaitHealth(t, broker, func(h *health.Report) bool { return slices.Contains(h.Brokers, 2) })
 	f := findingNamed(h.Findings, "offline")
 	if f == nil || !slices.Equal(f.Brokers, []int32{3}) || !strings.HasPrefix(f.Remedy, "start ") || len(recommendedCommands(f.Remedy)) != 1 {
 		t.Fatalf("findings: %+v", h.Findings)
@@ -84,7 +84,7 @@ func TestOfflinePartitionNamesTheReplicaAndTheCommandThatGivesItUp(t *testing.T)
 	elect := recommendedCommands(f.Remedy)[0]
 	want(t, strings.Join(strings.Fields(done(t, append(slices.Clone(elect), "--dry-run")...)), " "), "GIVEN UP orders-0 - 2 2 3", "are lost")
 	done(t, elect...)
-	awaitHealth(t, broker, func(h *admin.Health) bool { return findingNamed(h.Findings, "offline") == nil })
+	awaitHealth(t, broker, func(h *health.Report) bool { return findingNamed(h.Findings, "offline") == nil })
 }
 
 func TestIsolatedBrokerIsNotALostQuorum(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
 )
@@ -37,8 +37,8 @@ func TestClusterInfoOfNodes(t *testing.T) {
 		}
 	}
 	var info struct {
-		ClusterID string            `json:"cluster_id"`
-		Nodes     []admin.NodeState `json:"nodes"`
+		ClusterID string             `json:"cluster_id"`
+		Nodes     []health.NodeState `json:"nodes"`
 	}
 	if r = sh.kvorum(t, "cluster", "info", "-o", "json", "--metrics", free+","+gone); r.code != exit.OK {
 		t.Fatal(r)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"kvorum/admin"
+	"kvorum/admin/quorum"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/compat/tool"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -47,13 +48,13 @@ func TestQuorumToolOptions(t *testing.T) {
 func TestUnregisterController(t *testing.T) {
 	t.Parallel()
 	access := admin.Access{Brokers: []string{sharedBroker(t)}, Timeout: tool.Timeout}
-	quorum, _, err := access.DescribeQuorum(t.Context(), false)
+	described, _, err := access.DescribeQuorum(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}
-	active := quorum.Topics[0].Partitions[0].LeaderID
+	active := described.Topics[0].Partitions[0].LeaderID
 	for id, want := range map[int32]string{active: "cannot unregister itself", 77: "is not currently registered"} {
-		if err := access.UnregisterController(t.Context(), kafka.NodeID(id), false); err == nil || !strings.Contains(err.Error(), want) {
+		if err := quorum.UnregisterController(t.Context(), access, kafka.NodeID(id), false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("controller %d: got %v, want %q", id, err, want)
 		}
 	}

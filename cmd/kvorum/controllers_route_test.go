@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/connect"
@@ -89,7 +90,7 @@ func TestRoutesToTheControllers(t *testing.T) {
 
 	// The client has no credentials for the controller listener, so only the broker can have delivered these errors.
 	through := admin.Access{Brokers: []string{secured.broker}, Timeout: time.Minute, ThroughBrokers: true}
-	if err := through.AlterMigration(t.Context(), protocol.FinalizeMigration); err == nil || !strings.Contains(err.Error(), noMigration) {
+	if err := migrate.Alter(t.Context(), through, protocol.FinalizeMigration); err == nil || !strings.Contains(err.Error(), noMigration) {
 		t.Errorf("finalize through a broker: %v", err)
 	}
 	at, err := config.ParseEndpoint(secured.broker)

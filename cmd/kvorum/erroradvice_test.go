@@ -11,8 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"kvorum/admin"
-	"kvorum/cmd/kvorum/internal/advice"
+	"kvorum/admin/advice"
+	"kvorum/admin/failure"
+	cliadvice "kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/output"
 )
 
@@ -22,29 +23,29 @@ const checkHealth = "run `kvorum cluster health` to find the unavailable brokers
 type advised struct {
 	text  string
 	inner error
-	step  admin.Step
+	step  advice.Step
 }
 
 func (a *advised) Error() string { return a.text }
 
 func (a *advised) Unwrap() error { return a.inner }
 
-func (a *advised) Advice() admin.Advice { return admin.Advice{Step: a.step} }
+func (a *advised) Advice() advice.Advice { return advice.Advice{Step: a.step} }
 
 // TestAdviceFollowsItsError checks that advice follows the error that it belongs to, even in the middle of a message.
 func TestAdviceFollowsItsError(t *testing.T) {
-	none := &advised{"broker 7 not found", nil, admin.ListBrokers}
+	none := &advised{"broker 7 not found", nil, advice.ListBrokers}
 	const shown = "broker 7 not found: list the brokers with `kvorum cluster brokers`"
 	for want, err := range map[string]error{
 		"plain":                                  errors.New("plain"),
 		shown:                                    none,
 		"alter: " + shown + "; try again":        fmt.Errorf("alter: %w; try again", none),
 		shown + "\n" + shown:                     errors.Join(none, none),
-		"other message (--topics)":               &advised{"other message", none, admin.NameTopics},
-		"is it running? " + "use --take-pending": &advised{"is it running?", nil, admin.TakePending},
-		"a: " + shown + ": run `kvorum cluster health` for details": &advised{"a: broker 7 not found", none, admin.ShowHealth},
+		"other message (--topics)":               &advised{"other message", none, advice.NameTopics},
+		"is it running? " + "use --take-pending": &advised{"is it running?", nil, advice.TakePending},
+		"a: " + shown + ": run `kvorum cluster health` for details": &advised{"a: broker 7 not found", none, advice.ShowHealth},
 	} {
-		if got := advice.Message(err); got != want {
+		if got := cliadvice.Message(err); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}
@@ -53,7 +54,7 @@ func TestAdviceFollowsItsError(t *testing.T) {
 func TestOnlyJoinedErrorsStartNewLines(t *testing.T) {
 	err := fmt.Errorf("group %s: %w", "a\nb", output.MultilineError("c\nd", "e"))
 	for _, err := range []error{err, advice.Unhealthy(err)} {
-		if got, want := advice.Message(err), `group a\nb: c\nd`+"\ne"; got != want {
+		if got, want := cliadvice.Message(err), `group a\nb: c\nd`+"\ne"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -69,12 +70,12 @@ func TestExplainAddsOneActionToEachError(t *testing.T) {
 	for want, err := range map[string]error{
 		"list: the ListOffsets request failed on brokers 2, 3: dial: refused: " + checkHealth: fmt.Errorf("list: %w", shards),
 		timedOut + "\nplain":            errors.Join(timeout, errors.New("plain")),
-		"plain\n" + timedOut:            admin.Failures{"a": errors.New("plain"), "b": timeout},
-		"slow (--topics)":               &advised{"slow", timeout, admin.NameTopics},
+		"plain\n" + timedOut:            failure.Failures{"a": errors.New("plain"), "b": timeout},
+		"slow (--topics)":               &advised{"slow", timeout, advice.NameTopics},
 		`Get "registry": dial: refused`: &url.Error{Op: "Get", URL: "registry", Err: refused},
 		kerr.UnsupportedCompressionType.Error() + " Choose another codec with -z": kerr.UnsupportedCompressionType,
 	} {
-		if got := advice.Message(advice.Explain(err)); got != want {
+		if got := cliadvice.Message(advice.Explain(err)); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}

@@ -51,7 +51,7 @@ func TestMetadataHistory(t *testing.T) {
 	// With snapshots present, a backup through the broker has to fetch one.
 	do("quorum", "backup", filepath.Join(t.TempDir(), "backup"), "-b", broker)
 	compared := 0
-	err := admin.Access{Brokers: []string{at}, Timeout: time.Minute}.History(t.Context(), func(m *metadata.Log) error {
+	err := metadata.History(t.Context(), admin.Access{Brokers: []string{at}, Timeout: time.Minute}, func(m *metadata.Log) error {
 		for _, path := range saved() {
 			var end int64
 			if _, err := fmt.Sscanf(filepath.Base(path), "%d-", &end); err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/admin/mirrors"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -105,9 +106,9 @@ func TestMirrorMetadata(t *testing.T) {
 	if out := run("metadata blame /configs -b BROKER", exit.OK, "sasl.jaas.config", "promoted"); strings.Contains(out, "mirror.partitions") {
 		t.Errorf("blame shows a stop point:\n%s", out)
 	}
-	if err := access.History(t.Context(), func(m *admin.Metadata) error {
+	if err := metadata.History(t.Context(), access, func(m *metadata.Log) error {
 		for search, want := range map[string]string{"": "Mirror old: topic returns was promoted", mirrorSecret: `"events":[]`} {
-			page, err := timeline.Read(m, timeline.Filter{Path: "/", Until: admin.EndOfLog, Text: search}, widget.ConfigValue)
+			page, err := timeline.Read(m, timeline.Filter{Path: "/", Until: metadata.EndOfLog, Text: search}, widget.ConfigValue)
 			if err != nil {
 				return err
 			}

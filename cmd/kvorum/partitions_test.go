@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/cmd/partitions"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -71,7 +72,7 @@ func TestMove(t *testing.T) {
 	}
 	want(t, sh.done(t, "partitions", "move", "--file", plan+".back"), "1 partition reassigned in")
 	sh.awaitMetadata(t)
-	var moves []admin.Move
+	var moves []reassign.Move
 	if err := json.Unmarshal([]byte(sh.done(t, "partitions", "move", "orders-0=2,3", "--dry-run", "-o", "json")), &moves); err != nil ||
 		len(moves) != 1 || len(moves[0].From) != 1 || moves[0].From[0] != 1 {
 		t.Errorf("after the rollback: %+v: %v", moves, err)
@@ -110,7 +111,7 @@ func TestMoveInterrupted(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	mover := sh.startInBackground(ctx, "partitions", "move", "orders-0=2", "small-0=2", "--throttle", "1000", "--at-once", "1")
 	<-mover.shows
-	var moving []admin.Moving
+	var moving []reassign.Moving
 	for ; len(moving) == 0 || moving[0].Bytes < 0; time.Sleep(pollInterval) { // sizes that arrive late are omitted
 		if len(mover.ended) > 0 {
 			t.Fatalf("the command exited early: %+v", <-mover.ended)
@@ -195,7 +196,7 @@ func TestWaitLeavesNoThrottle(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	w := partitions.Waiter{Cluster: c, Moves: []admin.Move{{Topic: "orders", From: []int32{2}, To: []int32{1}}}}
+	w := partitions.Waiter{Cluster: c, Moves: []reassign.Move{{Topic: "orders", From: []int32{2}, To: []int32{1}}}}
 	if err := w.Wait(t.Context(), &cobra.Command{}, false); err == nil || !strings.Contains(err.Error(), "orders-0 was deleted during the reassignment") {
 		t.Errorf("topic deleted during the wait: %v", err)
 	}

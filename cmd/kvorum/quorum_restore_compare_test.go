@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
 	"kvorum/admin/metadata"
+	"kvorum/admin/restore"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/metadatalog/image"
@@ -41,20 +41,20 @@ func TestRestoreReportsChangedResources(t *testing.T) {
 		}
 	}
 	brokers := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(topic)).Bootstrap
-	expect := func(kind, name string, want admin.RestoredState) {
+	expect := func(kind, name string, want restore.State) {
 		t.Helper()
 		r := kvorum(t, "quorum", "restore", dir, "--only", kind, "-o", "json", "-b", brokers)
-		var items []admin.Restored
+		var items []restore.Result
 		if err := json.Unmarshal([]byte(r.stdout), &items); err != nil {
 			t.Fatalf("%v: %+v", err, r)
 		}
-		if !slices.ContainsFunc(items, func(i admin.Restored) bool { return i.Name == name && i.State == want }) {
+		if !slices.ContainsFunc(items, func(i restore.Result) bool { return i.Name == name && i.State == want }) {
 			t.Errorf("%s %s is not reported as %s: %+v", kind, name, want, items)
 		}
 	}
-	expect("topics", topic.Name, admin.RestoredDifferent)
-	expect("users", "carol", admin.RestoredNow)
-	expect("users", "carol", admin.RestoredSame)
+	expect("topics", topic.Name, restore.RestoredDifferent)
+	expect("users", "carol", restore.RestoredNow)
+	expect("users", "carol", restore.RestoredSame)
 	done(t, "user", "password", "carol", "--generate", "-b", brokers)
-	expect("users", "carol", admin.RestoredDifferent)
+	expect("users", "carol", restore.RestoredDifferent)
 }

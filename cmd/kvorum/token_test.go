@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/clitest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -25,7 +25,7 @@ func TestTokenCommands(t *testing.T) {
 	asOps := func(words string) cmdResult { return as("ops", words) }
 	r := asOps("token create --renewer User:other -o json")
 	var created struct {
-		admin.Token
+		security.Token
 		Password string
 	}
 	if err := json.Unmarshal([]byte(r.stdout), &created); err != nil || created.Owner != "User:ops" || len(created.Password) != 88 {

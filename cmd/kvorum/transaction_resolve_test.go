@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -41,7 +41,7 @@ func TestUnknownTransaction(t *testing.T) {
 	if err := brokers.Start(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	for listed := []admin.ListedTransaction{}; len(listed) == 0; time.Sleep(pollInterval) {
+	for listed := []transactions.ListedTransaction{}; len(listed) == 0; time.Sleep(pollInterval) {
 		r := kvorum(t, "transaction", "list", "--states", "unknown", "-o", "json", "-b", brokers.Bootstrap)
 		if err := json.Unmarshal([]byte(r.stdout), &listed); ctx.Err() != nil {
 			t.Fatalf("no transaction reached state Unknown: %+v, %v", r, err)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/transactions"
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -40,12 +40,12 @@ func TestTransactionCommands(t *testing.T) {
 	}
 	client := begin(t, broker, "pay", "a", 0)
 	defer client.Close()
-	var listed []admin.ListedTransaction
+	var listed []transactions.ListedTransaction
 	if err := json.Unmarshal([]byte(mustRun(t, broker, "transaction list --states ongoing -o json")), &listed); err != nil || len(listed) != 1 ||
 		listed[0].ID != "pay" || listed[0].State != "Ongoing" {
 		t.Errorf("list: %+v: %v", listed, err)
 	}
-	var described []admin.Transaction
+	var described []transactions.Transaction
 	if err := json.Unmarshal([]byte(mustRun(t, broker, "transaction describe pay -o json")), &described); err != nil || len(described) != 1 ||
 		len(described[0].Partitions) != 1 || described[0].Partitions[0] != "a-0" || described[0].StartedMs <= 0 {
 		t.Errorf("describe: %+v: %v", described, err)

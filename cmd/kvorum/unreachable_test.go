@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/reassign"
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/protocol"
@@ -23,7 +23,7 @@ func TestHungBrokerIsNamedAndNotCounted(t *testing.T) {
 	c.Inject(kvorumtest.Fault{Broker: 2, Requests: []kmsg.Key{kmsg.ApiVersions}, Delay: time.Minute})
 	r := kvorum(t, "cluster", "maintenance", "status", "--broker", "1", "-o", "json", "-b", c.Bootstrap)
 	want(t, r.stderr, "could not reach broker 2")
-	var m admin.Maintenance
+	var m reassign.Maintenance
 	if err := json.Unmarshal([]byte(r.stdout), &m); err != nil || !slices.Contains(m.Alone, "orders-0") {
 		t.Errorf("the hung broker counts as a replica: %+v, %v", r, err)
 	}

@@ -9,7 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/offsets"
+	"kvorum/admin/records"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testkit/testtier"
 )
@@ -33,8 +34,9 @@ func BenchmarkSearchAgainstConsume(b *testing.B) {
 				})
 				consume.measure(func() {
 					found := 0
-					options := &admin.Consume{Topics: []string{f.topic}, Span: admin.Span{To: &admin.EndOfPartition}, Filter: filter, Decode: true}
-					err := f.cluster.Consume(b.Context(), options, func(*kgo.FetchPartition, *kgo.Record) error { found++; return nil }, func() error { return nil })
+					options := &records.Consume{Topics: []string{f.topic}, Span: offsets.Span{To: &offsets.EndOfPartition}, Filter: filter, Decode: true}
+					count := func(*kgo.FetchPartition, *kgo.Record) error { found++; return nil }
+					err := records.Read(b.Context(), f.cluster, options, count, func() error { return nil })
 					if err != nil || found != 1 {
 						b.Fatalf("got %d records: %v", found, err)
 					}

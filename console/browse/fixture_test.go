@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/records"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -76,7 +77,7 @@ func (f *fixture) start(q Query) *Scan {
 	return scan
 }
 
-func (f *fixture) page(q Query) ([]admin.Record, *Report) {
+func (f *fixture) page(q Query) ([]records.Record, *Report) {
 	f.Helper()
 	scan := f.start(q)
 	records, err := scan.Page(f.Context(), nil)
@@ -109,7 +110,7 @@ func (f *fixture) onward(q Query, report *Report) Cursor {
 
 func name(partition int32, offset int64) string { return fmt.Sprintf("%d@%d", partition, offset) }
 
-func names(records []admin.Record) (all []string) {
+func names(records []records.Record) (all []string) {
 	for _, r := range records {
 		all = append(all, name(r.Partition, r.Offset))
 	}
@@ -120,9 +121,9 @@ func sameSet(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-func filterOf(t testing.TB, terms ...string) admin.RecordFilter {
+func filterOf(t testing.TB, terms ...string) records.Filter {
 	t.Helper()
-	filter, err := admin.ParseRecordFilter(terms)
+	filter, err := records.ParseFilter(terms)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,8 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/offsets"
 	"kvorum/admin/ranges"
+	"kvorum/admin/records"
 	"kvorum/broker/kvorumtest"
 	"kvorum/internal/testkit/testtier"
 )
@@ -88,7 +89,7 @@ func pagesAreAMerge(t *testing.T, on *kvorumtest.Cluster) {
 	}
 	for _, q := range []Query{{}, {Text: "class-3"}, {Forward: true}, {Forward: true, Text: "class-3"}} {
 		if q.Forward {
-			q.From = &admin.StartOfPartition
+			q.From = &offsets.StartOfPartition
 		}
 		var want []string
 		for _, r := range merged(records, partitions, q.Forward) {
@@ -115,7 +116,7 @@ func pagesAreAMerge(t *testing.T, on *kvorumtest.Cluster) {
 	}
 
 	since := base.Add(100 * time.Second)
-	at, err := admin.ParseOffsetAt(fmt.Sprint("@", since.UnixMilli()), since)
+	at, err := offsets.ParsePosition(fmt.Sprint("@", since.UnixMilli()), since)
 	f.check(err)
 	got, _ := f.walk(Query{Limit: 1000, From: &at, Forward: true})
 	for _, r := range records {
@@ -143,9 +144,9 @@ func interruptedSearchContinues(t *testing.T, on *kvorumtest.Cluster) {
 	const total, planted = 6000, 13
 	f := newFixture(t, on, "planted", 3)
 	f.fill(total, 3, planted)
-	for _, q := range []Query{{}, {Forward: true, From: &admin.StartOfPartition}} {
+	for _, q := range []Query{{}, {Forward: true, From: &offsets.StartOfPartition}} {
 		q.Limit, q.Filter = 50, filterOf(t, "value.status=planted")
-		var found []admin.Record
+		var found []records.Record
 		var scanned, runs int64
 		for complete := false; !complete; runs++ {
 			scan := f.start(q)
@@ -194,7 +195,7 @@ func transactions(t *testing.T, on *kvorumtest.Cluster) {
 		f.check(producer.EndTransaction(t.Context(), end))
 	}
 	write("open")
-	for _, q := range []Query{{Limit: 1}, {Limit: 1, Forward: true, From: &admin.StartOfPartition}} {
+	for _, q := range []Query{{Limit: 1}, {Limit: 1, Forward: true, From: &offsets.StartOfPartition}} {
 		if got, _ := f.walk(q); !sameSet(got, []string{"0@0", "0@1", "0@3", "0@4", "0@6", "0@7", "0@9", "0@10"}) {
 			t.Errorf("all records: %v", got)
 		}
@@ -218,7 +219,7 @@ func compactionGaps(t *testing.T, on *kvorumtest.Cluster) {
 	f.produce(records...)
 	f.produce(&kgo.Record{Key: []byte("last"), Value: []byte("v"), Timestamp: base.Add(time.Minute)})
 	f.await(func() bool { _, report := f.page(Query{Limit: 10, Text: "none"}); return report.Records == 3 })
-	for _, q := range []Query{{Limit: 1}, {Limit: 1, Forward: true, From: &admin.StartOfPartition}} {
+	for _, q := range []Query{{Limit: 1}, {Limit: 1, Forward: true, From: &offsets.StartOfPartition}} {
 		if got, _ := f.walk(q); !sameSet(got, []string{"0@0", "0@5000", "0@5001"}) {
 			t.Errorf("forward %t: got %v", q.Forward, got)
 		}
@@ -228,7 +229,7 @@ func compactionGaps(t *testing.T, on *kvorumtest.Cluster) {
 func retentionDuringAScan(t *testing.T, on *kvorumtest.Cluster) {
 	f := newFixture(t, on, "retention", 1)
 	f.fill(1000, 1, 600)
-	scans := []*Scan{f.start(Query{Limit: 5, Text: "planted"}), f.start(Query{Limit: 5, Text: "planted", Forward: true, From: &admin.StartOfPartition})}
+	scans := []*Scan{f.start(Query{Limit: 5, Text: "planted"}), f.start(Query{Limit: 5, Text: "planted", Forward: true, From: &offsets.StartOfPartition})}
 	var before kadm.Offsets
 	before.AddOffset(f.topic, 0, 600, -1)
 	deleted, err := f.admin.DeleteRecords(t.Context(), before)
@@ -253,7 +254,7 @@ func largeRecords(t *testing.T, on *kvorumtest.Cluster) {
 	for i := range total {
 		f.produce(&kgo.Record{Partition: int32(i % 8 / 7), Value: value})
 	}
-	for _, q := range []Query{{Limit: 50}, {Limit: 50, Forward: true, From: &admin.StartOfPartition}} {
+	for _, q := range []Query{{Limit: 50}, {Limit: 50, Forward: true, From: &offsets.StartOfPartition}} {
 		if records, report := f.page(q); len(records) != MaxPageBytes>>20 || report.State != PageFull {
 			t.Errorf("got %d records in state %s", len(records), report.State)
 		}

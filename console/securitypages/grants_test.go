@@ -8,18 +8,19 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
+	"kvorum/admin/security"
 	"kvorum/console/markup"
 	"kvorum/console/widget"
 )
 
 func TestGrantsMatchBrokerAuthorization(t *testing.T) {
 	const literal, prefixed = kmsg.ACLResourcePatternTypeLiteral, kmsg.ACLResourcePatternTypePrefixed
-	entry := func(name string, pattern kmsg.ACLResourcePatternType, o kmsg.ACLOperation, p kmsg.ACLPermissionType) admin.ACL {
-		on := admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: name, Pattern: pattern}
-		return admin.ACL{ACLResource: on, Principal: "User:anna", Host: "*", Operation: o, Permission: p}
+	entry := func(name string, pattern kmsg.ACLResourcePatternType, o kmsg.ACLOperation, p kmsg.ACLPermissionType) security.ACL {
+		on := security.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: name, Pattern: pattern}
+		return security.ACL{ACLResource: on, Principal: "User:anna", Host: "*", Operation: o, Permission: p}
 	}
-	entries := []admin.ACL{
+	entries := []security.ACL{
 		entry("orders", literal, kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow),
 		entry("orders", literal, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny),
 		entry("ord", prefixed, kmsg.ACLOperationAll, kmsg.ACLPermissionTypeAllow),
@@ -43,9 +44,9 @@ func TestGrantsMatchBrokerAuthorization(t *testing.T) {
 
 func TestExpiringCertificatesAreHighlighted(t *testing.T) {
 	now := time.UnixMilli(0)
-	var all []admin.Certificate
+	var all []health.Certificate
 	for _, left := range []time.Duration{90 * 24 * time.Hour, 24 * time.Hour, -time.Hour} {
-		all = append(all, admin.Certificate{Ends: now.Add(left)})
+		all = append(all, health.Certificate{Ends: now.Add(left)})
 	}
 	page := string(markup.Inner("", certificatesTable(widget.Paging{}, all, now)))
 	for _, want := range []string{`good">90 days left`, `bad">expires within 2 days`, `bad">expired`} {

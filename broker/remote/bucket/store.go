@@ -33,7 +33,7 @@ type Store = blobstore.Store
 // Open returns the store at a location. It does not apply the location's prefix, which is part of the keys. It sends no request and accepts a missing
 // directory, so a broker can start while the store is unavailable.
 //
-// Programs call Open to get the Store of admin.RemoteVerify, so it must stay in this package.
+// Programs call Open to get the Store of remoteverify.Options, so it must stay in this package.
 func Open(location config.RemoteStore) (store Store, err error) {
 	switch {
 	case location.Directory != "":

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"kvorum/admin"
+	"kvorum/admin/metadata"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
@@ -216,7 +216,7 @@ func (l *recoveryTest) compare(p plan) {
 	l.t.Helper()
 	taken := slices.IndexFunc(p.Copies, func(c planCopy) bool { return c.Path == p.TakenFrom })
 	end := p.Copies[taken].EndOffset
-	begun := l.stateAt(p.Written[0], admin.EndOfLog)
+	begun := l.stateAt(p.Written[0], metadata.EndOfLog)
 	if !retentionhold.IsHeld(begun.Image, recordsTopic) {
 		l.t.Errorf("the new quorum's initial metadata does not hold topic %s", recordsTopic)
 	}
@@ -227,13 +227,13 @@ func (l *recoveryTest) compare(p plan) {
 		if _, err := os.Stat(old); err != nil {
 			continue // This controller survived.
 		}
-		all := l.stateAt(old, admin.EndOfLog)
+		all := l.stateAt(old, metadata.EndOfLog)
 		if all.Image.At().Offset < end-1 {
 			continue // This controller was lagging.
 		}
 		known := l.stateAt(old, end-1)
 		for _, path := range []string{"/topics", "/configs", "/brokers", "/acls", "/quotas", "/features"} {
-			l.differ(known, begun, path, func(d admin.Difference) {
+			l.differ(known, begun, path, func(d metadata.Difference) {
 				if strings.HasPrefix(d.Path, holds) && d.After != nil {
 					return
 				}
@@ -243,15 +243,15 @@ func (l *recoveryTest) compare(p plan) {
 			})
 		}
 		later := 0
-		l.differ(all, known, "/topics", func(admin.Difference) { later++ })
+		l.differ(all, known, "/topics", func(metadata.Difference) { later++ })
 		lost = max(lost, later)
 	}
 	l.t.Logf("the lost controllers had %d topic changes that had not reached any broker", lost)
 }
 
-func (l *recoveryTest) differ(a, b *admin.State, path string, each func(admin.Difference)) {
+func (l *recoveryTest) differ(a, b *metadata.State, path string, each func(metadata.Difference)) {
 	l.t.Helper()
-	err := admin.Diff(a, b, path, func(d admin.Difference) error {
+	err := metadata.Diff(a, b, path, func(d metadata.Difference) error {
 		each(d)
 		return nil
 	})
@@ -260,9 +260,9 @@ func (l *recoveryTest) differ(a, b *admin.State, path string, each func(admin.Di
 	}
 }
 
-func (l *recoveryTest) stateAt(dir string, at kafka.Offset) *admin.State {
+func (l *recoveryTest) stateAt(dir string, at kafka.Offset) *metadata.State {
 	l.t.Helper()
-	m, err := admin.OpenMetadata(dir)
+	m, err := metadata.Open(dir)
 	if err != nil {
 		l.t.Fatal(err)
 	}

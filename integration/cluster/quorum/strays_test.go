@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/setaside"
 	"kvorum/broker/kvorumtest"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
@@ -18,7 +18,7 @@ import (
 )
 
 // strays lists the stray logs as "PARTITION@BROKER".
-func (d *disaster) strays() (names []string, all []admin.SetAside) {
+func (d *disaster) strays() (names []string, all []setaside.Entry) {
 	d.t.Helper()
 	if err := json.Unmarshal([]byte(d.Must(d.ctx, "kvorum partitions strays list -o json")), &all); err != nil {
 		d.t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/admin"
+	"kvorum/admin/setaside"
 	"kvorum/integration/kit/cluster"
 )
 
@@ -41,7 +41,7 @@ func TestSetAsideRecords(t *testing.T) {
 		t.Errorf("the log of %s lacks the error (%v)", leader, err)
 	}
 
-	var copies []admin.SetAside
+	var copies []setaside.Entry
 	if err := json.Unmarshal([]byte(d.Must(ctx, "kvorum partitions set-aside list payments -o json")), &copies); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/problem"
@@ -45,9 +46,9 @@ func TestTieredTopicIsNotOpened(t *testing.T) {
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{broker.Client}, Timeout: timeout})
 	w.NoError(err)
 	defer c.Close()
-	health, err := c.Health(ctx)
+	report, err := health.Check(ctx, c)
 	w.NoError(err)
-	if !slices.ContainsFunc(health.Findings, func(f admin.Finding) bool { return f.Kind == string(problem.UnsupportedPartition) }) {
-		t.Errorf("health does not explain why the partition is offline: %+v", health.Findings)
+	if !slices.ContainsFunc(report.Findings, func(f health.Finding) bool { return f.Kind == string(problem.UnsupportedPartition) }) {
+		t.Errorf("health does not explain why the partition is offline: %+v", report.Findings)
 	}
 }

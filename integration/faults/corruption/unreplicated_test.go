@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/admin"
+	"kvorum/admin/setaside"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testkit/testtier"
 )
@@ -25,7 +25,7 @@ const shortTail, longTail = "short-tail", "long-tail"
 // exportCase damages a stray log or set-aside records.
 type exportCase struct {
 	partitionCase
-	entry admin.SetAside
+	entry setaside.Entry
 	// files holds the content after the damage.
 	files []version
 }
@@ -98,11 +98,11 @@ func (f *fixture) diverge(moved, short, long *topic) {
 }
 
 // awaitUnreplicated returns the set-aside records and the stray logs with unique records, by partition.
-func (f *fixture) awaitUnreplicated(count int) map[string]admin.SetAside {
-	entries := map[string]admin.SetAside{}
+func (f *fixture) awaitUnreplicated(count int) map[string]setaside.Entry {
+	entries := map[string]setaside.Entry{}
 	f.NoError(f.until(func(ctx context.Context) error {
 		for _, command := range []string{"strays list", "set-aside list " + shortTail + " " + longTail} {
-			var listed []admin.SetAside
+			var listed []setaside.Entry
 			out, err := f.Run(ctx, "kvorum partitions "+command+" -o json")
 			if err = errors.Join(err, json.Unmarshal([]byte(out), &listed)); err != nil {
 				return err

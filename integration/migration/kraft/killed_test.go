@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	operator "kvorum/admin"
+	"kvorum/admin/metadata"
+	"kvorum/admin/quorum"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/kafka"
 	"kvorum/quorum/raft"
@@ -90,8 +91,8 @@ func TestExportOfKilledControllers(t *testing.T) {
 func awaitCurrent(ctx context.Context, t *testing.T, q *cluster.Quorum) {
 	t.Helper()
 	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
-		status, err := operator.Quorum(ctx, strings.Join(q.Addresses, ","), timeout)
-		if err == nil && !slices.ContainsFunc(status.Voters, func(v operator.QuorumReplica) bool { return v.Lag != 0 }) {
+		status, err := quorum.Describe(ctx, operator.Access{Brokers: q.Addresses, Timeout: timeout})
+		if err == nil && !slices.ContainsFunc(status.Voters, func(v quorum.Replica) bool { return v.Lag != 0 }) {
 			return
 		}
 		if time.Now().After(deadline) {
@@ -112,8 +113,8 @@ func quotaOf(user string) *kmsg.AlterClientQuotasRequest {
 	return req
 }
 
-func export(t *testing.T, dir string, pending bool) (*operator.ExportResult, error) {
-	e := &operator.Export{Source: dir, To: filepath.Join(t.TempDir(), "out"), NodeID: 1, TakePending: pending}
+func export(t *testing.T, dir string, pending bool) (*metadata.ExportResult, error) {
+	e := &metadata.Export{Source: dir, To: filepath.Join(t.TempDir(), "out"), NodeID: 1, TakePending: pending}
 	r, err := e.Run()
 	if err == nil && r.QuorumEpoch < r.LastEpoch+1000 {
 		t.Errorf("quorum epoch %d is too close to the last epoch %d: brokers may have seen higher epochs", r.QuorumEpoch, r.LastEpoch)
@@ -125,15 +126,15 @@ func export(t *testing.T, dir string, pending bool) (*operator.ExportResult, err
 func exported(t *testing.T, dir string, pending bool) (quotas int) {
 	t.Helper()
 	to := filepath.Join(t.TempDir(), "out")
-	if _, err := (&operator.Export{Source: dir, To: to, NodeID: 1, TakePending: pending}).Run(); err != nil {
+	if _, err := (&metadata.Export{Source: dir, To: to, NodeID: 1, TakePending: pending}).Run(); err != nil {
 		t.Fatal(err)
 	}
-	m, err := operator.OpenMetadata(to)
+	m, err := metadata.Open(to)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	state, err := m.StateAt(operator.EndOfLog)
+	state, err := m.StateAt(metadata.EndOfLog)
 	if err != nil {
 		t.Fatal(err)
 	}

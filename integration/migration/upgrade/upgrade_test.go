@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"kvorum/admin"
+	"kvorum/admin/metadata"
+	"kvorum/admin/quorum"
 	"kvorum/integration/kit/broker"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
@@ -65,7 +67,7 @@ func awaitChanged(t *testing.T, q *cluster.Quorum, want bool) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ; ; time.Sleep(50 * time.Millisecond) {
-		status, err := admin.Quorum(ctx, strings.Join(q.Addresses, ","), 5*time.Second)
+		status, err := quorum.Describe(ctx, admin.Access{Brokers: q.Addresses, Timeout: 5 * time.Second})
 		if err == nil && status.Changed != nil && *status.Changed == want {
 			return
 		}
@@ -110,7 +112,7 @@ func waitEqualEnds(t *testing.T, q *cluster.Quorum) kafka.Offset {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
 	for ; ; time.Sleep(50 * time.Millisecond) {
-		status, err := admin.Quorum(ctx, strings.Join(q.Addresses, ","), 5*time.Second)
+		status, err := quorum.Describe(ctx, admin.Access{Brokers: q.Addresses, Timeout: 5 * time.Second})
 		equal := err == nil && len(status.Voters) == len(q.Controllers)
 		for i := 0; equal && i < len(status.Voters); i++ {
 			equal = status.Voters[i].LogEndOffset == status.HighWatermark
@@ -130,7 +132,7 @@ func compare(t *testing.T, q *cluster.Quorum, tr *traffic, end kafka.Offset) {
 	var first string
 	for i, c := range q.Controllers {
 		n := c.(*cluster.Node)
-		m, err := admin.OpenMetadata(n.DataDir())
+		m, err := metadata.Open(n.DataDir())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/tiering"
@@ -38,7 +38,7 @@ type advisedCluster struct {
 	t      *testing.T
 	z      *bareZooKeeper
 	adm    *kadm.Client
-	flags  admin.Migration
+	flags  migrate.Migration
 	quorum *cluster.Quorum // the controllers that the plan checks, if any
 }
 
@@ -50,7 +50,7 @@ func startAdvised(t *testing.T, properties map[string]string) *advisedCluster {
 	noError(t, err)
 	t.Cleanup(raw.Close)
 	c.z, c.adm = &bareZooKeeper{connect: c.Connect, raw: raw}, kadm.NewClient(c.Client(t, kgo.MetadataMinAge(50*time.Millisecond)))
-	c.flags = admin.Migration{ZooKeeper: c.Connect, PasswordSecret: Secret, Timeout: 3 * time.Second}
+	c.flags = migrate.Migration{ZooKeeper: c.Connect, PasswordSecret: Secret, Timeout: 3 * time.Second}
 	c.createTopic("orders", "[1,2]")
 	c.produce()
 	return c

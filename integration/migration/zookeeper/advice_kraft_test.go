@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/integration/kit/peer"
@@ -44,7 +44,7 @@ func TestAdviceForKRaft(t *testing.T) {
 	_, err := c.adm.CreateTopic(ctx, 1, 1, nil, "orders")
 	noError(t, err)
 	c.produce()
-	flags := admin.KRaft{Controllers: strings.Join(addresses[1:], ","), Timeout: 3 * time.Second}
+	flags := migrate.KRaft{Controllers: strings.Join(addresses[1:], ","), Timeout: 3 * time.Second}
 	followAdvice(t, c, kraftAdvice, func(ctx context.Context) ([]migration.Finding, error) {
 		p, err := flags.Plan(ctx)
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/quorum"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/testkit/testtier"
@@ -272,8 +273,8 @@ func (b *benchmark) failovers() {
 		b.recordGaps("active controller killed", start)
 		cluster.StartReady(b.ctx, b.t, active)
 		waitUntil(b.t, "the restarted controller to catch up", func() bool { // the next election needs it
-			status, err := admin.Quorum(b.ctx, strings.Join(b.q.Addresses, ","), timeout)
-			return err == nil && !slices.ContainsFunc(status.Voters, func(v admin.QuorumReplica) bool { return v.Lag != 0 })
+			status, err := quorum.Describe(b.ctx, admin.Access{Brokers: b.q.Addresses, Timeout: timeout})
+			return err == nil && !slices.ContainsFunc(status.Voters, func(v quorum.Replica) bool { return v.Lag != 0 })
 		})
 	}
 }

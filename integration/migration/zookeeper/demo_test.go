@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/integration/kit/screen"
@@ -80,7 +81,7 @@ func (d *demo) live() [][2]string {
 	load, group := d.load, d.group
 	d.mu.Unlock()
 	if watched != "" {
-		p, _, err := admin.MigrationProgress(d.ctx, watched, time.Second)
+		p, _, err := migrate.Progress(d.ctx, admin.Access{Brokers: strings.Split(watched, ","), Timeout: time.Second})
 		if state = "no active controller"; err == nil && p.Active {
 			state = fmt.Sprintf("%s, metadata offset %d, ZooKeeper lag %d", p.State, p.Offset, p.Lag)
 		}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	adminmetadata "kvorum/admin/metadata"
 	"kvorum/integration/kit/cluster"
 )
 
@@ -33,7 +35,7 @@ func TestFetchMetadata(t *testing.T) {
 		dir := fetched(ctx, t, "127.0.0.1:1,"+n.Server.(*cluster.Node).Address, bytes == "4096")
 		n.Stop(t)
 		got, want := open(t, dir), open(t, n.DataDir())
-		fetched, err := got.StateAt(admin.EndOfLog)
+		fetched, err := got.StateAt(adminmetadata.EndOfLog)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,16 +57,16 @@ func fetched(ctx context.Context, t *testing.T, controllers string, snapshot boo
 	t.Helper()
 	waitUntil(t, fmt.Sprintf("the log to be fetched (with a snapshot: %t)", snapshot), func() bool {
 		dir = t.TempDir()
-		err := admin.FetchMetadata(ctx, controllers, timeout, dir)
+		err := adminmetadata.Fetch(ctx, admin.Access{Brokers: strings.Split(controllers, ","), Timeout: timeout}, dir)
 		found, _ := filepath.Glob(filepath.Join(dir, "*.checkpoint"))
 		return err == nil && (len(found) > 0) == snapshot
 	})
 	return dir
 }
 
-func open(t *testing.T, dir string) *admin.Metadata {
+func open(t *testing.T, dir string) *adminmetadata.Log {
 	t.Helper()
-	m, err := admin.OpenMetadata(dir)
+	m, err := adminmetadata.Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	client "github.com/go-zookeeper/zk"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -82,7 +82,7 @@ func TestRestore(t *testing.T) {
 	}
 
 	before := readTree(ctx, t, z)
-	var got admin.ZooKeeperRestore
+	var got migrate.ZooKeeperRestore
 	kvorum(ctx, t, 0, &got, restore(end)...)
 	if len(got.Changed) == 0 || got.FromExport || got.Written > 0 || len(got.Lost) < 2 || got.Offset != md.im.At().Offset {
 		t.Errorf("%+v", got)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/integration/kit/cluster"
 	"kvorum/internal/testkit/testseeds"
 	"kvorum/internal/testkit/testterminal"
@@ -73,7 +74,7 @@ func (c commands) status(what string, done func(*progress.Progress) bool) *progr
 	var p *progress.Progress
 	var err error
 	for deadline := time.Now().Add(timeout); ; time.Sleep(50 * time.Millisecond) {
-		if p, _, err = admin.MigrationProgress(c.ctx, strings.Join(c.q.Addresses, ","), 5*time.Second); err == nil && done(p) {
+		if p, _, err = migrate.Progress(c.ctx, admin.Access{Brokers: c.q.Addresses, Timeout: 5 * time.Second}); err == nil && done(p) {
 			return p
 		}
 		if time.Now().After(deadline) {
@@ -505,7 +506,7 @@ func (b *rollbackRun) restore() {
 	if err := os.WriteFile(secret, []byte(Secret), 0o600); err != nil {
 		b.t.Fatal(err)
 	}
-	var r admin.ZooKeeperRestore
+	var r migrate.ZooKeeperRestore
 	command := []string{"migrate", "restore", "--zookeeper", b.c.Connect, "--password-encoder-secret-file", secret,
 		"--metadata", b.q.Controllers[active].(*cluster.Node).DataDir(), "--execute", "-o", "json"}
 	testterminal.Decline(b.ctx, b.t, "Overwrite the cluster in ZooKeeper at "+b.c.Connect, cluster.Binary(b.t), command...)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin"
+	"kvorum/admin/reassign"
 )
 
 // administration opens the broker, reassignment, transaction and security pages, and submits each of their forms.
@@ -192,13 +193,13 @@ func (s *shop) reassignmentsPage(p *tab, host string) {
 	cluster := admin.NewCluster(s.client, admin.Access{Timeout: waitTimeout})
 	brokers, err := s.admin.ListBrokers(s.ctx)
 	check(nil, err)
-	moves, err := cluster.PlanMoves(s.ctx, map[string]map[int32][]int32{"scans": {0: brokers.NodeIDs()}})
+	moves, err := reassign.PlanMoves(s.ctx, cluster, map[string]map[int32][]int32{"scans": {0: brokers.NodeIDs()}})
 	check(nil, err)
-	check(cluster.Move(s.ctx, moves, 0, 1024))
+	check(reassign.Start(s.ctx, cluster, moves, 0, 1024))
 	p.visit(host + "reassignments")
 	p.inspect("/reassignments", "0 of 1")
 	p.holds(`document.querySelector("main [data-follow]")`)
-	check(nil, cluster.UnthrottleAll(s.ctx))
+	check(nil, reassign.UnthrottleAll(s.ctx, cluster))
 	p.shows("No partitions are being reassigned")
 	p.visit(host + "balancer")
 	p.inspect("/balancer", "advise")

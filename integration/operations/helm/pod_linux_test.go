@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"kvorum/admin"
+	"kvorum/admin/cluster"
 )
 
 // pod refers to whichever pod currently has the name.
@@ -32,7 +32,7 @@ func (p pod) kvorum(command string) string {
 }
 
 // brokers returns the registered brokers.
-func (p pod) brokers() (brokers []admin.BrokerInfo) {
+func (p pod) brokers() (brokers []cluster.BrokerInfo) {
 	p.k.Helper()
 	p.k.must(json.Unmarshal([]byte(p.kvorum("cluster brokers -o json")), &brokers))
 	return brokers

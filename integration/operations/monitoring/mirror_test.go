@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/loopback"
 	"kvorum/internal/problem"
@@ -49,15 +49,15 @@ func TestMirrorMonitoring(t *testing.T) {
 		}
 	}
 	// awaitHealth waits until the findings and the warnings about mirrors have the given kinds, and returns the report.
-	awaitHealth := func(want ...problem.Kind) (h admin.Health) {
+	awaitHealth := func(want ...problem.Kind) (h health.Report) {
 		t.Helper()
 		p.wait(fmt.Sprint("health reports ", want), nil, func() ([]string, error) {
 			out, _ := kvorum("cluster health -o json") // An unhealthy cluster makes it exit with status 2.
-			h = admin.Health{}
+			h = health.Report{}
 			err := json.Unmarshal(out, &h)
 			var got []problem.Kind
 			for _, f := range slices.Concat(h.Findings, h.Warnings) {
-				if f.Of == admin.OfMirrors {
+				if f.Of == health.OfMirrors {
 					got = append(got, problem.Kind(f.Kind))
 				}
 			}

@@ -1,7 +1,6 @@
 package apicheck
 
 import (
-	"flag"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -9,62 +8,68 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strings"
+	"regexp"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
 )
 
-// releases are the commits whose API must keep working.
-var releases = flag.String("releases", "9c5ee7c,9e5e26f,741bd2d3,3a8b9129", "comma-separated commits to compare with")
+const (
+	// release is the commit of the last release. Each release kept the API of its predecessor, so there is no need to compare with earlier ones.
+	release    = "3a8b9129"
+	repository = "../../.."
+)
 
-// superseded lists the incompatible changes that a later release has already shipped, and that cannot be undone without breaking that release.
-var superseded = map[string][]string{
-	"9c5ee7c": { // 9e5e26f added slice or map fields to both types, and supports later metadata versions.
-		"kvorum/admin: GroupMember: old is comparable, new is not",
-		"kvorum/migration/kraft: Controller: old is comparable, new is not",
-		"kvorum/metadatalog/image: MaxMetadataVersion: value changed from 30 to 33",
-	},
-	"9e5e26f": { // 741bd2d3 renamed both, before the package was promised.
-		"kvorum/admin/declared: Mistakes: removed",
-		"kvorum/admin/declared: Named: removed",
-	},
+// positions holds the files of both commits.
+var positions = token.NewFileSet()
+
+// TestAPIIsCompatibleWithTheRelease has subtests so that each commit is loaded only once.
+func TestAPIIsCompatibleWithTheRelease(t *testing.T) {
+	dir := checkOut(t, release)
+	released, promised := load(t, dir)
+	current, promisedNow := load(t, repository)
+	t.Run("the promise covers the packages below admin", func(t *testing.T) { checkPromise(t, current, promisedNow) })
+	// The tests of admin run this program against this commit. This check keeps the program from being adapted to a newer API.
+	t.Run("the released program uses the released API", func(t *testing.T) {
+		checkProgram(t, released, filepath.Join(repository, "admin", "released_test.go"))
+	})
+	t.Run("the examples of the released manual compile", func(t *testing.T) { checkExamples(t, dir, current) })
+	t.Run("no incompatible change", func(t *testing.T) { // This subtest is last, because incompatibleChanges modifies current.
+		promised.withdrawForwarders(released["kvorum/admin"])
+		exposed := exposedNames(released, promised)
+		if len(exposed) <= len(promised.packages) {
+			t.Fatalf("found exposed names in only %d packages; the public packages also expose types of other packages", len(exposed))
+		}
+		for _, change := range incompatibleChanges(exposed, released, current) {
+			if !promised.exempts(change) {
+				t.Errorf("incompatible with %s: %s", release, change)
+			}
+		}
+	})
 }
 
-const repository = "../../.."
-
-func TestAPIIsCompatibleWithTheRelease(t *testing.T) {
-	for release := range strings.SplitSeq(*releases, ",") {
-		t.Run(release, func(t *testing.T) {
-			released, promised := load(t, checkOut(t, release))
-			current, promisedNow := load(t, repository) // incompatibleChanges modifies it, so each release needs its own.
-			backdated := released[connectionPackage] == nil
-			if backdated {
-				promised = promisedNow.backdatedTo(released)
-			}
-			exposed := exposedNames(released, promised)
-			if len(exposed) <= len(promised.packages) {
-				t.Fatalf("found exposed names in only %d packages; the public packages also expose types of other packages", len(exposed))
-			}
-			for _, change := range incompatibleChanges(exposed, released, current) {
-				if !slices.Contains(superseded[release], change) && !promised.exempts(change) && (!backdated || !onlyWidensConnections(change)) {
-					t.Errorf("incompatible with %s: %s", release, change)
-				}
-			}
-			checkProgram(t, released)
-		})
+// checkExamples type-checks the example files to which the manual in dir links.
+func checkExamples(t *testing.T, dir string, current tree) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(dir, "docs", "reference", "go-client.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	links := regexp.MustCompile(`admin/[\w/]+_test\.go`).FindAllString(string(page), -1)
+	if len(links) == 0 {
+		t.Fatal("the page about the Go client links to no example")
+	}
+	for _, link := range links {
+		checkProgram(t, current, filepath.Join(dir, link))
 	}
 }
 
-// checkProgram type-checks admin/released_test.go against a release. The tests of admin run that program against this commit, and this check keeps
-// the program from being adapted to a newer API.
-func checkProgram(t *testing.T, released tree) {
+// checkProgram type-checks one file against the packages of a commit.
+func checkProgram(t *testing.T, commit tree, path string) {
 	t.Helper()
-	fset := token.NewFileSet()
-	file, err := parser.ParseFile(fset, filepath.Join(repository, "admin", "released_test.go"), nil, 0)
+	file, err := parser.ParseFile(positions, path, nil, 0)
 	if err == nil {
-		_, err = (&types.Config{Importer: released}).Check("program", fset, []*ast.File{file}, nil)
+		_, err = (&types.Config{Importer: commit}).Check("program", positions, []*ast.File{file}, nil)
 	}
 	if err != nil {
 		t.Error(err)
@@ -89,10 +94,10 @@ func checkOut(t *testing.T, commit string) string {
 func load(t *testing.T, dir string) (tree, promise) {
 	t.Helper()
 	roots, err := packages.Load(&packages.Config{
-		Dir: dir, Env: append(os.Environ(), "GOWORK=", "CGO_ENABLED=0"),
+		Dir: dir, Fset: positions, Env: append(os.Environ(), "GOWORK=", "CGO_ENABLED=0"),
 		Mode:      packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
 		ParseFile: parseDeclarations,
-	}, append([]string{"kvorum/admin/..."}, alwaysPublic...)...)
+	}, "kvorum/admin/...", "kvorum/broker/kvorumtest", "kvorum/protocol/errcode")
 	if err != nil {
 		t.Fatalf("load the packages in %s: %v", dir, err)
 	}

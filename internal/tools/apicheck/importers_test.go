@@ -18,10 +18,6 @@ func TestManualWorksInAnotherModule(t *testing.T) {
 	}
 	t.Run("without replacements", func(t *testing.T) { runExample(t, current["go"][0], current["gomod"][:1]) })
 	t.Run("with replacements", func(t *testing.T) { runExample(t, current["go"][0], current["gomod"]) })
-	t.Run("with the deprecated replacements of 9e5e26f", func(t *testing.T) {
-		released := codeBlocks(t, filepath.Join(checkOut(t, "9e5e26f"), "docs", "go-tests.md"))
-		runExample(t, released["go"][0], released[""][:1]) // That page's go.mod block has no language.
-	})
 }
 
 // codeBlocks returns the code blocks of a page by language. Their references to a clone of kvorum point to this repository.

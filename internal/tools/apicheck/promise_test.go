@@ -4,18 +4,15 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// alwaysPublic lists the packages that every release has promised. It includes protocol/errors, which no signature mentions, because callers need it to
-// inspect the errors that admin returns.
-var alwaysPublic = []string{"kvorum/admin", "kvorum/broker/kvorumtest", "kvorum/protocol/errors"}
-
-// connectionPackage exists in the releases that also promise the packages below admin.
 const connectionPackage = "kvorum/admin/connection"
 
 // promise is the API that one commit promises to keep: everything that its public packages export, unless the documentation has an "Unstable:" paragraph.
@@ -76,15 +73,24 @@ func receiverPrefix(d *ast.FuncDecl) string {
 	return ""
 }
 
-// backdatedTo returns the promise for a release that promised only alwaysPublic. Programs could already import some packages below admin, so the names
-// that p promises in those packages must work as they did in the release.
-func (p promise) backdatedTo(released tree) promise {
-	unstable := maps.Clone(p.unstable)
-	maps.DeleteFunc(unstable, func(name string, _ bool) bool {
-		path, _, _ := strings.Cut(name, ": ")
-		return slices.Contains(alwaysPublic, path)
-	})
-	return promise{slices.DeleteFunc(slices.Clone(p.packages), func(path string) bool { return released[path] == nil }), unstable}
+// withdrawForwarders exempts the one deliberate break with 0.10.0: the methods and aliases of package admin that forwarded to the packages below it.
+// Those were all of its names except the ones in the two files about the connection, and the two that its manual shows in an example.
+func (p *promise) withdrawForwarders(admin *types.Package) {
+	withdraw := func(name string, object types.Object) {
+		file := filepath.Base(positions.Position(object.Pos()).Filename)
+		kept := file == "connect.go" || file == "authenticate.go" || name == "Group" || name == "Cluster.ListGroups"
+		if !kept || name == "NoController" || name == "ErrOnZooKeeper" { // These two aliases were in connect.go.
+			p.unstable[admin.Path()+": "+name] = true
+		}
+	}
+	for _, name := range admin.Scope().Names() {
+		withdraw(name, admin.Scope().Lookup(name))
+	}
+	for _, name := range []string{"Access", "Cluster"} {
+		for method := range admin.Scope().Lookup(name).Type().(*types.Named).Methods() {
+			withdraw(name+"."+method.Name(), method)
+		}
+	}
 }
 
 // exempts reports whether a result of incompatibleChanges concerns an unstable method. exposedNames has already omitted the other unstable names.
@@ -94,18 +100,9 @@ func (p promise) exempts(change string) bool {
 	return p.unstable[path+": "+strings.NewReplacer("(*", "", ")", "").Replace(name)]
 }
 
-// onlyWidensConnections reports whether a change in a package below admin only replaces the types *admin.Cluster and Access with the interfaces that they
-// implement, in parameters or in a field of options. Calls and literals still compile, although a function value has another type.
-func onlyWidensConnections(change string) bool {
-	m := regexp.MustCompile(`^kvorum/admin/[\w/]+: \S+: changed from (.*) to (.*)$`).FindStringSubmatch(change)
-	return m != nil && m[2] == strings.NewReplacer(
-		"*kvorum/admin.Cluster", connectionPackage+".Cluster", "*Access", connectionPackage+".Access", " Access", " "+connectionPackage+".Access",
-		"kvorum/admin.Failures", "kvorum/admin/internal/failure.Failures", // apidiff prints this alias on one side only.
-	).Replace(m[1])
-}
-
-func TestPromiseCoversThePackagesBelowAdmin(t *testing.T) {
-	all, promised := load(t, repository)
+// checkPromise checks which names a commit promises, and that they expose nothing internal or unstable.
+func checkPromise(t *testing.T, all tree, promised promise) {
+	t.Helper()
 	exposed := exposedNames(all, promised)
 	for name, want := range map[string]bool{
 		"topics.Create": true, "mirrors.Describe": true, "mirrors/cutover.Promote": true, "guardrails.Set": true, "balancing.Client": true, "clients.List": true,

@@ -65,22 +65,6 @@ var confined = map[string][]string{
 	"software.sslmate.com/src/go-pkcs12":    {"security/stores"},
 }
 
-// unreachable lists libraries that some directories may not depend on, even indirectly. Every test binary and every program that imports one of these
-// directories would have to link the library.
-var unreachable = []struct {
-	from    []string
-	library string
-	remedy  string
-}{
-	{
-		[]string{"admin/internal/conn", "admin/storage", "broker/storage", "internal/diskspace"},
-		"github.com/prometheus/client_golang", "return plain statistics, and let package broker or node export them",
-	},
-	// admin does depend on the credential providers of AWS's SDK, because its clients authenticate to Amazon MSK.
-	{[]string{"admin"}, "github.com/aws/aws-sdk-go-v2/service/s3", "import broker/remote/blobstore, and let the caller open the bucket"},
-	{[]string{"admin"}, "github.com/Azure", "import broker/remote/blobstore, and let the caller open the bucket"},
-}
-
 // layerOf returns the entry of layers that contains a package, and the index of its layer. The index is -1 if there is no such entry.
 func layerOf(dir string) (owner string, layer int) {
 	owner, _, _ = strings.Cut(dir, "/")

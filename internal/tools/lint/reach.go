@@ -5,11 +5,32 @@ import (
 	"strings"
 )
 
+// offlineTools are the packages below admin that read the files of a node or a copy of the metadata log.
+var offlineTools = []string{"admin/features", "admin/internal/localdir", "admin/metadata", "admin/migrate", "admin/restore", "admin/storage"}
+
+// unreachable lists libraries that some directories may not depend on, even indirectly. Every test binary and every program that imports one of these
+// directories would have to link the library.
+var unreachable = []struct {
+	from, except []string
+	library      string
+	remedy       string
+}{
+	{
+		[]string{"admin/internal/conn", "admin/storage", "broker/storage", "internal/diskspace"}, nil,
+		"github.com/prometheus/client_golang", "return plain statistics, and let package broker or node export them",
+	},
+	{[]string{"admin", "security/login"}, nil, "github.com/aws", "import broker/remote/blobstore or security/login, and let the program import the SDK"},
+	{[]string{"admin"}, nil, "github.com/Azure", "import broker/remote/blobstore, and let the caller open the bucket"},
+	{[]string{"admin"}, offlineTools, "github.com/lni/dragonboat", "move the code that needs Raft to admin/metadata"},
+	{[]string{"admin"}, offlineTools, "github.com/cockroachdb/pebble", "move the code that needs the metadata store to admin/metadata"},
+	{[]string{"admin"}, offlineTools, "kvorum/broker/storage", "declare the types that clients decode outside the storage engine"},
+}
+
 // checkReach reports each library in unreachable that a package imports, directly or through other packages of this module. Test files do not count.
 func (t *Tree) checkReach(p *sourcePackage) []Violation {
 	var found []Violation
 	for _, rule := range unreachable {
-		if !under(p.dir, rule.from...) || supportsTests(p.dir) {
+		if !under(p.dir, rule.from...) || under(p.dir, rule.except...) || supportsTests(p.dir) {
 			continue
 		}
 		if chain := t.importChain(p, rule.library, map[*sourcePackage]bool{}); chain != nil {
@@ -31,13 +52,13 @@ func (t *Tree) importChain(p *sourcePackage, library string, visited map[*source
 			continue
 		}
 		for _, spec := range f.syntax.Imports {
-			target, ours := strings.CutPrefix(imported(spec), t.module+"/")
-			if !ours {
-				if under(target, library) {
-					return []string{p.dir}
+			if under(imported(spec), library) {
+				return []string{p.dir}
+			}
+			if target, ours := strings.CutPrefix(imported(spec), t.module+"/"); ours {
+				if chain := t.importChain(t.byDir[target], library, visited); chain != nil {
+					return append([]string{p.dir}, chain...)
 				}
-			} else if chain := t.importChain(t.byDir[target], library, visited); chain != nil {
-				return append([]string{p.dir}, chain...)
 			}
 		}
 	}

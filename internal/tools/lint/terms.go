@@ -12,7 +12,7 @@ import (
 var commandLineSyntax = regexp.MustCompile("(^|[^-\\w])--[a-z]|`kvorum |kvorum (compat|group|metadata|migrate|partitions|profile|quorum|storage|topic) ")
 
 // checkOwnTerms keeps flags and commands out of package admin, which the console and applications also use. Package admin states what is needed
-// (admin.Step), and the CLI explains how to do it.
+// (advice.Step), and the CLI explains how to do it.
 func (t *Tree) checkOwnTerms(p *sourcePackage) []Violation {
 	if !under(p.dir, "admin") {
 		return nil
@@ -21,7 +21,7 @@ func (t *Tree) checkOwnTerms(p *sourcePackage) []Violation {
 	check := func(f *sourceFile, at token.Pos, text string) {
 		if word := commandLineSyntax.FindString(text); word != "" {
 			found = append(found, Violation{File: f.path, Line: t.line(at), Rule: "terms",
-				Text: fmt.Sprintf("%q is command-line syntax; state what is needed and return an admin.Step", strings.TrimSpace(word))})
+				Text: fmt.Sprintf("%q is command-line syntax; state what is needed and return an advice.Step", strings.TrimSpace(word))})
 		}
 	}
 	for _, f := range p.files {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/failure"
 )
 
 func TestResultsAreOneDocument(t *testing.T) {
@@ -17,14 +17,14 @@ func TestResultsAreOneDocument(t *testing.T) {
 		cmd := &cobra.Command{Use: "delete", SilenceErrors: true, SilenceUsage: true, RunE: func(cmd *cobra.Command, _ []string) error {
 			Fprintln(cmd.OutOrStdout(), "a note")
 			return errors.Join(ReportResult(cmd, true, "purge", "purged", []string{"a"}),
-				ReportEach(cmd, false, "", "deleted", []string{"b", "c"}, admin.Failures{"c": errors.New("c does not exist")}))
+				ReportEach(cmd, false, "", "deleted", []string{"b", "c"}, failure.Failures{"c": errors.New("c does not exist")}))
 		}}
 		AddResults(cmd)
 		var out, errs strings.Builder
 		cmd.SetOut(&out)
 		cmd.SetErr(&errs)
 		cmd.SetArgs(append([]string{}, args...))
-		if err := cmd.Execute(); !errors.As(err, new(admin.Failures)) {
+		if err := cmd.Execute(); !errors.As(err, new(failure.Failures)) {
 			t.Errorf("%v returned %v, want the failure", args, err)
 		}
 		return out.String(), errs.String()

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/quorum"
 )
 
 // startDev runs a development cluster whose default controller and console ports are busy. It returns the banner and a function that stops the node.
@@ -60,7 +61,7 @@ func TestDevPicksFreePorts(t *testing.T) {
 		if m == nil || !strings.Contains(banner, os.Args[0]) { // The suggested command must run the same program.
 			t.Fatalf("unexpected banner:\n%s", banner)
 		}
-		status, err := admin.Access{Brokers: []string{m[1]}, ThroughBrokers: true, Timeout: consoleRequestTimeout}.Quorum(t.Context())
+		status, err := quorum.Describe(t.Context(), admin.Access{Brokers: []string{m[1]}, ThroughBrokers: true, Timeout: consoleRequestTimeout})
 		if err != nil || status.ClusterID != m[2] || status.Voters[0].Address != m[4] {
 			t.Fatalf("the quorum is %+v (%v), but the banner is:\n%s", status, err, banner)
 		}

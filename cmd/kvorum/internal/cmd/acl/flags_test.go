@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/admin"
+	"kvorum/admin/security"
 )
 
 // TestACLFlags checks that flags and arguments are parsed into ACLs, or rejected with an error that shows the correct syntax.
@@ -51,14 +51,14 @@ func TestACLFlags(t *testing.T) {
 // TestACLFilters checks that delete matches what create makes from the same arguments, and that an omitted argument matches any value.
 func TestACLFilters(t *testing.T) {
 	literal := kmsg.ACLResourcePatternTypeLiteral
-	orders := admin.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: "orders", Pattern: literal}
+	orders := security.ACLResource{Type: kmsg.ACLResourceTypeTopic, Name: "orders", Pattern: literal}
 	for _, c := range []struct {
 		words string
-		want  []admin.ACL // nil means that an error is expected
+		want  []security.ACL // nil means that an error is expected
 	}{
-		{"topic:orders", []admin.ACL{{ACLResource: orders}}},
-		{"--allow User:a", []admin.ACL{{Principal: "User:a", Permission: kmsg.ACLPermissionTypeAllow}}},
-		{"--deny User:a --produce topic:orders --host 10.0.0.1", []admin.ACL{
+		{"topic:orders", []security.ACL{{ACLResource: orders}}},
+		{"--allow User:a", []security.ACL{{Principal: "User:a", Permission: kmsg.ACLPermissionTypeAllow}}},
+		{"--deny User:a --produce topic:orders --host 10.0.0.1", []security.ACL{
 			{ACLResource: orders, Principal: "User:a", Permission: kmsg.ACLPermissionTypeDeny, Operation: kmsg.ACLOperationWrite, Host: "10.0.0.1"},
 		}},
 		{"", nil},

@@ -7,14 +7,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/health"
 	"kvorum/internal/problem"
 )
 
 func TestBucketOutageIsPrintedOnce(t *testing.T) {
-	h := &admin.Health{Brokers: []int32{1, 2, 3, 4}}
+	h := &health.Report{Brokers: []int32{1, 2, 3, 4}}
 	add := func(id int32, kind problem.Kind, cause, disk string) {
-		h.Findings = append(h.Findings, admin.Finding{
+		h.Findings = append(h.Findings, health.Finding{
 			Kind: string(kind), Problem: fmt.Sprintf("broker %d: %s", id, cause), Meaning: "consumers wait; " + disk, Remedy: "fix it", ReportedBy: []int32{id},
 			Runbook: kind.Runbook(),
 		})
@@ -43,13 +43,13 @@ broker 3: no such host`
 }
 
 func TestSourceOutageListsThePartitionsOfAllBrokers(t *testing.T) {
-	finding := func(id int32) admin.Finding {
-		return admin.Finding{
+	finding := func(id int32) health.Finding {
+		return health.Finding{
 			Kind: string(problem.MirrorFetchFailing), Problem: fmt.Sprintf("mirror dr cannot copy records: dial 10.0.0.%d: refused", id), Remedy: "fix it",
 			ReportedBy: []int32{id}, Partitions: []string{fmt.Sprint("orders-", id)},
 		}
 	}
-	groups := groupFindings([]admin.Finding{finding(1), finding(2)})
+	groups := groupFindings([]health.Finding{finding(1), finding(2)})
 	if len(groups) != 1 || strings.Join(groups[0].Partitions, " ") != "orders-1 orders-2" {
 		t.Errorf("got %+v, want one finding with both partitions", groups)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin"
 	"kvorum/admin/balancing"
+	"kvorum/admin/cluster"
 	"kvorum/broker/kvorumtest"
 )
 
@@ -35,19 +36,19 @@ func TestDrainDoesNotConnectUnlessABrokerIsRemoved(t *testing.T) {
 
 func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 	t.Parallel()
-	cluster := kvorumtest.StartCluster(t, 4, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 8, Replicas: 2}))
-	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{cluster.Bootstrap}, Timeout: time.Minute})
+	running := kvorumtest.StartCluster(t, 4, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 8, Replicas: 2}))
+	c, err := admin.Connect(t.Context(), admin.Access{Brokers: []string{running.Bootstrap}, Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
 	pod, credentials := serveAPI(t, fourBrokers)
-	drain := "drain --statefulset b -b " + cluster.Bootstrap + credentials
-	finish := "finish-scaling --statefulset b --first-id 1 --replicas 4 -b " + cluster.Bootstrap
+	drain := "drain --statefulset b -b " + running.Bootstrap + credentials
+	finish := "finish-scaling --statefulset b --first-id 1 --replicas 4 -b " + running.Bootstrap
 	// leaving counts the replicas on brokers 3 and 4.
 	leaving := func() int {
 		t.Helper()
-		info, err := c.Info(t.Context())
+		info, err := cluster.Describe(t.Context(), c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -61,8 +62,8 @@ func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 		log := &cobra.Command{}
 		log.SetErr(t.Output())
 		err := retry(ctx, log, func() error {
-			dirs, err := c.LogDirs(ctx, nil)
-			gotCordoned := len(slices.DeleteFunc(dirs, func(d admin.LogDir) bool { return !d.Cordoned }))
+			dirs, err := cluster.LogDirs(ctx, c, nil)
+			gotCordoned := len(slices.DeleteFunc(dirs, func(d cluster.LogDir) bool { return !d.Cordoned }))
 			if got := leaving(); err == nil && (got != replicas || gotCordoned != cordoned) {
 				err = fmt.Errorf("got %d replicas and %d cordoned brokers, want %d and %d", got, gotCordoned, replicas, cordoned)
 			}
@@ -86,7 +87,7 @@ func TestDrainEmptiesAndCordonsTheRemovedBrokers(t *testing.T) {
 	must(drain + " --replicas 2 --dry-run")
 	check("a rejected drain and a dry run", before, 0)
 
-	if err := c.AlterBrokerConfigs(t.Context(), 3, map[string]string{cordonConfig: "*"}, nil, false); err != nil {
+	if err := cluster.AlterBrokerConfigs(t.Context(), c, 3, map[string]string{cordonConfig: "*"}, nil, false); err != nil {
 		t.Fatal(err)
 	}
 	check("the operator's cordon", before, 1)
@@ -120,7 +121,7 @@ func TestOnlyPodsBeyondTheStatefulSetAreUnregistered(t *testing.T) {
 		host    string
 		removed bool
 	}{{102, "b-102.nodes", false}, {103, "b-103.nodes", true}, {103, "vm.example.com", false}, {104, "b-1040.nodes", false}} {
-		if got := f.removed(&admin.BrokerInfo{ID: c.id, Host: c.host}); got != c.removed {
+		if got := f.removed(&cluster.BrokerInfo{ID: c.id, Host: c.host}); got != c.removed {
 			t.Errorf("broker %d at %s: removed is %v", c.id, c.host, got)
 		}
 	}

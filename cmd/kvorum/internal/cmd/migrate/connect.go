@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
 	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/output"
@@ -53,7 +52,7 @@ func (f *migrateFlags) connect(cmd *cobra.Command) error {
 
 // withNodes returns f.Migration with the addresses and credentials of the nodes. If locate is true, the nodes provide
 // the address of ZooKeeper.
-func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (admin.Migration, error) {
+func (f *migrateFlags) withNodes(cmd *cobra.Command, locate bool) (migrate.Migration, error) {
 	m := f.Migration
 	w, err := f.nodes.Routes(cmd, "")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -31,7 +31,7 @@ func kRaftCommand() *cobra.Command {
 }
 
 // setKRaftControllers sets the controller addresses and security settings of k from w.
-func setKRaftControllers(k *admin.KRaft, w connect.Routes) {
+func setKRaftControllers(k *migrate.KRaft, w connect.Routes) {
 	if k.Timeout = w.Controllers.Timeout; w.Controllers.ThroughBrokers {
 		k.ThroughBrokers, k.ControllerSecurity = &w.Controllers, w.Controllers.ControllerSecurity
 		return
@@ -40,7 +40,7 @@ func setKRaftControllers(k *admin.KRaft, w connect.Routes) {
 }
 
 func kRaftPlanCommand() *cobra.Command {
-	var k admin.KRaft
+	var k migrate.KRaft
 	var from connect.ControllerFlags
 	var controllerConfig string
 	var out output.Printer
@@ -126,7 +126,7 @@ func printKRaftPlan(cmd *cobra.Command, out *output.Printer, p *kraft.Plan) erro
 }
 
 func kRaftVerifyCommand() *cobra.Command {
-	var k admin.KRaft
+	var k migrate.KRaft
 	var from connect.ControllerFlags
 	var out output.Printer
 	var planFile string

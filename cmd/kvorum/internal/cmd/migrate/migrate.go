@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/advice"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/configfile"
@@ -46,7 +47,7 @@ func Command() *cobra.Command {
 
 // migrateFlags holds the flags with which the migrate commands locate the cluster.
 type migrateFlags struct {
-	admin.Migration
+	migrate.Migration
 	tls           bool
 	caFile        string
 	digestFile    string
@@ -166,7 +167,7 @@ func (f *migrateFlags) plan(cmd *cobra.Command) (*migration.Plan, error) {
 	}
 	var skipped error
 	// A plan is usually made before the controllers exist, so only the controllers that a flag or the profile names must respond.
-	if a := f.ControllerAccess; a != nil && a.ThroughBrokers && len(a.Controllers) == 0 {
+	if a, ok := f.ControllerAccess.(*admin.Access); ok && a.ThroughBrokers && len(a.Controllers) == 0 {
 		f.ControllersSkipped = func(err error) { skipped = err }
 	}
 	p, err := f.read(cmd)

@@ -207,7 +207,7 @@ func migrateAlter(use, short, long string, action protocol.MigrationAction, does
 }
 
 func finalizeCommand() *cobra.Command {
-	f := migrateFlags{Migration: admin.Migration{Timeout: 10 * time.Second}}
+	f := migrateFlags{Migration: migrate.Migration{Timeout: 10 * time.Second}}
 	var file string
 	var without bool
 	var allow []string

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
@@ -36,7 +36,7 @@ func readKRaftPlan(path string) (*kraft.Plan, error) {
 }
 
 // verifyKRaftSettings compares the controllers' configs with plan, which may be nil. lastOffset is where the old controllers' log ends.
-func verifyKRaftSettings(ctx context.Context, k *admin.KRaft, plan *kraft.Plan, lastOffset kafka.Offset) ([]migration.Finding, error) {
+func verifyKRaftSettings(ctx context.Context, k *migrate.KRaft, plan *kraft.Plan, lastOffset kafka.Offset) ([]migration.Finding, error) {
 	problem := "only a saved plan has the old controllers' configs"
 	if plan != nil {
 		if plan.Offset <= lastOffset {
@@ -54,7 +54,7 @@ func (f *migrateFlags) checkSettings(cmd *cobra.Command, w connect.Routes, allow
 	if err != nil {
 		return err
 	}
-	m := admin.Migration{ControllerAccess: &w.Controllers, Bootstrap: cmp.Or(f.Bootstrap, w.Bootstrap), Security: security, Timeout: f.Timeout}
+	m := migrate.Migration{ControllerAccess: &w.Controllers, Bootstrap: cmp.Or(f.Bootstrap, w.Bootstrap), Security: security, Timeout: f.Timeout}
 	stop := showWork(cmd, "comparing the configs of the brokers and the controllers")
 	findings := m.VerifySettings(cmd.Context())
 	stop()

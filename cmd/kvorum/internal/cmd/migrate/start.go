@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"kvorum/admin"
+	"kvorum/admin/migrate"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/migration/driver"
 	migrating "kvorum/migration/progress"
@@ -15,7 +15,7 @@ import (
 )
 
 func startCommand() *cobra.Command {
-	f := migrateFlags{Migration: admin.Migration{Timeout: 10 * time.Second}}
+	f := migrateFlags{Migration: migrate.Migration{Timeout: 10 * time.Second}}
 	var allow []string
 	cmd := migrateAlter("start", "Start a migration that is configured for a manual start",
 		"Start the migration on controllers that have kvorum.migration.start=command. These controllers claim\n"+
