@@ -5,5 +5,5 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Admin returns the clients of c. The tests that need a broker are in an external package, because kvorumtest imports this one.
+// Admin returns the clients of c.
 func (c *Cluster) Admin() (*kgo.Client, *kadm.Client) { return c.conn.Client, c.conn.Admin }

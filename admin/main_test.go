@@ -1,5 +1,7 @@
 package admin_test
 
+// The tests and examples of the packages below admin are here unless they need unexported names, so that the server is linked only once.
+
 import (
 	"testing"
 

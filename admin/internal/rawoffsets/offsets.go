@@ -28,7 +28,7 @@ type Bounds struct{ Start, End kadm.ListedOffsets }
 func ListBounds(ctx context.Context, c *conn.Cluster, committed bool, topics ...string) (Bounds, error) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
-	start, err := listOffsetsWithRetry(ctx, c.Admin.ListStartOffsets, topics...)
+	start, err := ListWithRetry(ctx, c.Admin.ListStartOffsets, topics...)
 	if err != nil {
 		return Bounds{}, fmt.Errorf("list the start offsets of %s: %w", strings.Join(topics, ", "), err)
 	}
@@ -36,16 +36,16 @@ func ListBounds(ctx context.Context, c *conn.Cluster, committed bool, topics ...
 	if committed {
 		ends = c.Admin.ListCommittedOffsets
 	}
-	end, err := listOffsetsWithRetry(ctx, ends, topics...)
+	end, err := ListWithRetry(ctx, ends, topics...)
 	if err != nil {
 		return Bounds{}, fmt.Errorf("list the end offsets of %s: %w", strings.Join(topics, ", "), err)
 	}
 	return Bounds{start, end}, nil
 }
 
-// listOffsetsWithRetry calls list and retries on OFFSET_NOT_AVAILABLE, as the Java client does. A newly elected leader does not know its high
+// ListWithRetry calls list and retries on OFFSET_NOT_AVAILABLE, as the Java client does. A newly elected leader does not know its high
 // watermark for a few milliseconds, until its followers have fetched.
-func listOffsetsWithRetry(
+func ListWithRetry(
 	ctx context.Context, list func(context.Context, ...string) (kadm.ListedOffsets, error), topics ...string,
 ) (found kadm.ListedOffsets, err error) {
 	for {

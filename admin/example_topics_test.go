@@ -1,4 +1,4 @@
-package topics_test
+package admin_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 )
 
 // One call creates several topics. If the cluster rejects some of them, it still creates the others.
-func ExampleCreate() {
+func Example_createTopics() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1}))
 	if err != nil {

@@ -1,4 +1,4 @@
-package balancing_test
+package admin_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // Pause the balancer before planned work, so that it starts no moves.
-func ExampleClient_Alter() {
+func Example_pauseBalancer() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1)
 	if err != nil {

@@ -1,11 +1,12 @@
-package storage
+package admin_test
 
 import (
 	"os"
 	"path/filepath"
 	"testing"
 
-	"kvorum/broker/storage"
+	"kvorum/admin/storage"
+	engine "kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/config"
@@ -23,17 +24,17 @@ func TestToolsUseTheTopicIDsOfTheInventory(t *testing.T) {
 		}
 	}
 	live, crashed, id := t.TempDir(), t.TempDir(), kafka.TopicID{1, 2, 3}
-	c := storage.NewLogConfig(config.Layers{}, nil)
+	c := engine.NewLogConfig(config.Layers{}, nil)
 	d, err := logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: []logdirs.Directory{{Path: live}}, OpenFiles: 8, Clock: clock.System,
-		Config: func(string) storage.LogConfig { return c }, Lost: func(kafka.TopicPartition, storage.Loss) {},
+		Config: func(string) engine.LogConfig { return c }, Lost: func(kafka.TopicPartition, engine.Loss) {},
 	})
 	must(err)
 	l, err := d.Create(kafka.TopicPartition{Topic: "t"}, id, c, kafka.DirectoryUnassigned)
 	must(err)
 	b := batch.NewBuilder(batch.Compression{})
 	b.Add(1, nil, []byte("v"))
-	_, err = l.AppendLeader(b.AppendTo(nil, 0, 0), 0, storage.AppendOptions{NowMs: 1})
+	_, err = l.AppendLeader(b.AppendTo(nil, 0, 0), 0, engine.AppendOptions{NowMs: 1})
 	must(err)
 	must(os.CopyFS(crashed, os.DirFS(live)))
 	must(d.Close(1))
@@ -41,7 +42,7 @@ func TestToolsUseTheTopicIDsOfTheInventory(t *testing.T) {
 	must(os.Truncate(filepath.Join(partition, checkpoint.PartitionMetadata), 0))
 
 	reported := func(dir string) bool {
-		v, err := Verify(t.Context(), dir, func(*Verification, int) {})
+		v, err := storage.Verify(t.Context(), dir, func(*storage.Verification, int) {})
 		must(err)
 		for _, f := range v.Findings {
 			if filepath.Base(f.File) == checkpoint.PartitionMetadata {
@@ -54,7 +55,7 @@ func TestToolsUseTheTopicIDsOfTheInventory(t *testing.T) {
 		if reported(dir) {
 			t.Errorf("verify %s reports a restorable file", dir)
 		}
-		if at, err := (&Locate{LogDirs: []string{dir}, TopicID: id}).Run(); err != nil || !at.Found {
+		if at, err := (&storage.Locate{LogDirs: []string{dir}, TopicID: id}).Run(); err != nil || !at.Found {
 			t.Errorf("locate in %s: %+v, %v", dir, at, err)
 		}
 	}

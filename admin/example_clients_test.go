@@ -1,4 +1,4 @@
-package clients_test
+package admin_test
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // Find the connections of one application by its client ID.
-func ExampleList() {
+func Example_findClient() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1)
 	if err != nil {

@@ -1,4 +1,4 @@
-package storage
+package admin_test
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"kvorum/admin/advice"
+	"kvorum/admin/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -15,9 +16,9 @@ import (
 
 const testCluster = "3u7K0ZQ2S1qxk0m1v8aJWw"
 
-func testFormat(t *testing.T) *Format {
+func testFormat(t *testing.T) *storage.Format {
 	dir := t.TempDir()
-	return &Format{
+	return &storage.Format{
 		ClusterID: testCluster, NodeID: 1, Controller: true,
 		LogDirs: []string{filepath.Join(dir, "a"), filepath.Join(dir, "b")}, MetadataLogDir: filepath.Join(dir, "a"),
 		Voters:    []nodedir.Voter{{ID: 1, Host: "127.0.0.1", Port: 9093, Listener: "CONTROLLER", DirectoryID: kafka.UUID{1, 2}}},
@@ -118,19 +119,21 @@ func TestFormatToJoin(t *testing.T) {
 
 func TestFormatErrors(t *testing.T) {
 	for name, test := range map[string]struct {
-		change func(*Format)
+		change func(*storage.Format)
 		want   string
 	}{
-		"invalid cluster ID":    {func(f *Format) { f.ClusterID = "x\n" }, "control character"},
-		"two controllers":       {func(f *Format) { f.Voters = append(f.Voters, f.Voters[0]) }, "1, 3 or 5"},
-		"not in the quorum":     {func(f *Format) { f.NodeID = 9 }, "node.id 9"},
-		"no log dirs":           {func(f *Format) { f.MetadataLogDir = "" }, "log.dirs"},
-		"existing metadata log": {func(f *Format) { mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, "kvorum-store")) }, "earlier metadata log"},
-		"existing metadata log of a broker": {func(f *Format) {
+		"invalid cluster ID": {func(f *storage.Format) { f.ClusterID = "x\n" }, "control character"},
+		"two controllers":    {func(f *storage.Format) { f.Voters = append(f.Voters, f.Voters[0]) }, "1, 3 or 5"},
+		"not in the quorum":  {func(f *storage.Format) { f.NodeID = 9 }, "node.id 9"},
+		"no log dirs":        {func(f *storage.Format) { f.MetadataLogDir = "" }, "log.dirs"},
+		"existing metadata log": {func(f *storage.Format) {
+			mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, "kvorum-store"))
+		}, "earlier metadata log"},
+		"existing metadata log of a broker": {func(f *storage.Format) {
 			f.Controller = false
 			mustMkdir(filepath.Join(f.MetadataLogDir, nodedir.MetadataDir, nodedir.StoreDir))
 		}, "earlier metadata log"},
-		"another cluster": {func(f *Format) {
+		"another cluster": {func(f *storage.Format) {
 			mustMkdir(f.MetadataLogDir)
 			if err := nodedir.WriteMeta(f.MetadataLogDir, &nodedir.MetaProperties{Version: 1, ClusterID: "other", NodeID: 1}); err != nil {
 				panic(err)

@@ -1,4 +1,4 @@
-package records_test
+package admin_test
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 	"kvorum/broker/kvorumtest"
 )
 
-// Set Count to stop after a number of records. Without a limit, Read continues until ctx ends.
-func ExampleRead() {
+// Set Count to stop after a number of records. Without a limit, records.Read continues until ctx ends.
+func Example_consume() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1, kvorumtest.Topics(kvorumtest.Topic{
 		Name: "orders", Records: []*kgo.Record{kgo.StringRecord("tea"), kgo.StringRecord("milk"), kgo.StringRecord("honey")},

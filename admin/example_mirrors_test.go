@@ -1,4 +1,4 @@
-package mirrors_test
+package admin_test
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 )
 
 // Create a mirror on the destination cluster, and wait until it has copied a topic from the source.
-func ExampleAlter() {
+func Example_mirrorTopic() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1)
 	if err != nil {

@@ -1,4 +1,4 @@
-package rawoffsets
+package admin_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/conntest"
+	"kvorum/admin/internal/rawoffsets"
 	"kvorum/listener"
 	"kvorum/protocol"
 	"kvorum/protocol/listoffsets"
@@ -28,7 +29,7 @@ func TestOffsetsOfANewLeader(t *testing.T) {
 		attempts int
 	}{{0, nil, 1}, {2, kerr.OffsetNotAvailable, 3}, {2, kerr.UnknownTopicOrPartition, 1}} {
 		attempts := 0
-		_, err := listOffsetsWithRetry(t.Context(), func(context.Context, ...string) (kadm.ListedOffsets, error) {
+		_, err := rawoffsets.ListWithRetry(t.Context(), func(context.Context, ...string) (kadm.ListedOffsets, error) {
 			attempts++
 			one := kadm.ListedOffset{Topic: "orders"}
 			if attempts <= c.failures {
@@ -42,7 +43,7 @@ func TestOffsetsOfANewLeader(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := listOffsetsWithRetry(ctx, func(context.Context, ...string) (kadm.ListedOffsets, error) { return nil, kerr.OffsetNotAvailable })
+	_, err := rawoffsets.ListWithRetry(ctx, func(context.Context, ...string) (kadm.ListedOffsets, error) { return nil, kerr.OffsetNotAvailable })
 	if !errors.Is(err, kerr.OffsetNotAvailable) {
 		t.Errorf("canceled context: got %v", err)
 	}
@@ -69,10 +70,11 @@ func TestPartitionOmittedFromTheResponseIsAnError(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	if found, err := List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}}}, listoffsets.Latest); err != nil || found["orders"][0] != 7 {
+	if found, err := rawoffsets.List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}}}, listoffsets.Latest); err != nil || found["orders"][0] != 7 {
 		t.Errorf("the partition in the response: got %v, %v", found, err)
 	}
-	if found, err := List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}, 1: {}}}, listoffsets.Latest); err == nil || !strings.Contains(err.Error(), "orders-1") {
+	found, err := rawoffsets.List(t.Context(), c, kadm.TopicsSet{"orders": {0: {}, 1: {}}}, listoffsets.Latest)
+	if err == nil || !strings.Contains(err.Error(), "orders-1") {
 		t.Errorf("the omitted partition: got %v, %v", found, err)
 	}
 }

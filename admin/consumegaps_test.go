@@ -1,18 +1,22 @@
-package records_test
+package admin_test
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/rawfetch"
 	"kvorum/admin/offsets"
 	"kvorum/admin/records"
 	"kvorum/broker/kvorumtest"
+	"kvorum/internal/clock"
 )
 
 // writeCompacted creates a compacted topic and writes ten records with one key and one with another, each in its own segment.
@@ -41,15 +45,15 @@ func writeCompacted(ctx context.Context, t *testing.T, c *conn.Cluster, topic st
 	}
 }
 
-func connected(ctx context.Context, t *testing.T) *conn.Cluster {
+func startWithLogCleaner(ctx context.Context, t *testing.T) (*kvorumtest.Cluster, *conn.Cluster) {
 	t.Helper()
-	broker := kvorumtest.Start(t, kvorumtest.Property("log.cleaner.backoff.ms", "50"))
-	c, err := conn.Connect(ctx, conn.Access{Brokers: []string{broker}, Timeout: 20 * time.Second})
+	cluster := kvorumtest.StartCluster(t, 1, kvorumtest.Property("log.cleaner.backoff.ms", "50"))
+	c, err := conn.Connect(ctx, conn.Access{Brokers: []string{cluster.Bootstrap}, Timeout: 20 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Close)
-	return c
+	return cluster, c
 }
 
 // TestCompactedOffsetsAreAGap checks the detection of offset ranges that compaction has emptied.
@@ -57,17 +61,20 @@ func TestCompactedOffsetsAreAGap(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	c := connected(ctx, t)
+	_, c := startWithLogCleaner(ctx, t)
 	writeCompacted(ctx, t, c, "compacted")
+	m, err := c.Metadata(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
 	empty := func(from, to int64, committed bool) bool {
-		is, err := records.Gap(ctx, c, "compacted", from, to, committed)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return is
+		g := rawfetch.Gap{Topic: "compacted", ID: m.Topics["compacted"].ID, From: from, To: to, Committed: committed}
+		return g.Empty(ctx, c.Client.Broker(1))
 	}
 	for !empty(0, 9, false) { // wait for the log cleaner
-		time.Sleep(20 * time.Millisecond)
+		if !clock.Sleep(ctx, 20*time.Millisecond) {
+			t.Fatal("the log was not compacted")
+		}
 	}
 	for _, g := range []struct {
 		from, to int64
@@ -86,22 +93,28 @@ func TestConsumeEndsIfRecordsAreDeleted(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	c := connected(ctx, t)
+	cluster, c := startWithLogCleaner(ctx, t)
 	writeCompacted(ctx, t, c, "deleted")
 	end := offsets.EndOfPartition
 	o := &records.Consume{Topics: []string{"deleted"}, Span: offsets.Span{To: &end}}
-	err := records.ConsumeAfter(ctx, c, o, func() {
-		var offsets kadm.Offsets
-		offsets.AddOffset("deleted", 0, 11, -1)
-		a := c.Admin
-		if deleted, err := a.DeleteRecords(ctx, offsets); err != nil || deleted.Error() != nil {
-			t.Error(err, deleted.Error())
-		}
-	}, func(_ *kgo.FetchPartition, r *kgo.Record) error {
-		t.Errorf("read deleted record %d", r.Offset)
-		return nil
-	})
-	if err != nil || ctx.Err() != nil {
-		t.Error("the read did not end:", err, ctx.Err())
+	// A read resolves the end offsets before its first Fetch request, which the broker holds until the records are deleted.
+	held := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.Fetch}, Delay: time.Hour})
+	done := make(chan error, 1)
+	go func() {
+		done <- records.Read(ctx, c, o, func(_ *kgo.FetchPartition, r *kgo.Record) error {
+			return fmt.Errorf("read deleted record %d", r.Offset)
+		}, func() error { return nil })
+	}()
+	for held.Count() == 0 && len(done) == 0 {
+		time.Sleep(time.Millisecond)
+	}
+	var before kadm.Offsets
+	before.AddOffset("deleted", 0, 11, -1)
+	if deleted, err := c.Admin.DeleteRecords(ctx, before); err != nil || deleted.Error() != nil {
+		t.Error(err, deleted.Error())
+	}
+	held.Remove()
+	if err := <-done; err != nil || ctx.Err() != nil || held.Count() == 0 {
+		t.Errorf("the read did not end after %d Fetch requests: %v, %v", held.Count(), err, ctx.Err())
 	}
 }

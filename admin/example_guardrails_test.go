@@ -1,4 +1,4 @@
-package guardrails_test
+package admin_test
 
 import (
 	"context"
@@ -16,7 +16,7 @@ import (
 )
 
 // The controller applies a guardrail to the requests of every client.
-func ExampleSet() {
+func Example_setGuardrail() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1)
 	if err != nil {

@@ -1,15 +1,16 @@
-package topics
+package admin_test
 
 import (
 	"slices"
 	"testing"
 
 	"kvorum/admin/failure"
+	"kvorum/admin/topics"
 )
 
 // TestTopicNames checks that patterns match whole names, and match internal topics only on request.
 func TestTopicNames(t *testing.T) {
-	topics := []Topic{{Name: "__consumer_offsets", Internal: true}, {Name: "a.b"}, {Name: "axb"}, {Name: "orders"}, {Name: "orders-1"}}
+	all := []topics.Topic{{Name: "__consumer_offsets", Internal: true}, {Name: "a.b"}, {Name: "axb"}, {Name: "orders"}, {Name: "orders-1"}}
 	for _, c := range []struct {
 		words           []string
 		regex, internal bool
@@ -28,11 +29,11 @@ func TestTopicNames(t *testing.T) {
 		{words: []string{"*_offsets"}, internal: true, want: []string{"__consumer_offsets"}},
 		{words: []string{"__consumer_offsets", "x*", "y"}, want: []string{"__consumer_offsets"}, failed: []string{"x*", "y"}},
 	} {
-		names, err := ParseNames(c.words, c.regex)
+		names, err := topics.ParseNames(c.words, c.regex)
 		if err != nil {
 			t.Fatal(err)
 		}
-		found, err := names.Select(topics, c.internal)
+		found, err := names.Select(all, c.internal)
 		var got, failed []string
 		for _, topic := range found {
 			got = append(got, topic.Name)
@@ -47,7 +48,7 @@ func TestTopicNames(t *testing.T) {
 			t.Errorf("%q: got matches %q and failures %q, want %q and %q", c.words, got, failed, c.want, c.failed)
 		}
 	}
-	if _, err := ParseNames([]string{"a["}, true); err == nil {
+	if _, err := topics.ParseNames([]string{"a["}, true); err == nil {
 		t.Error("a[ was accepted as a regular expression")
 	}
 }

@@ -1,4 +1,4 @@
-package remoteverify_test
+package admin_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package records_test
+package admin_test
 
 import (
 	"context"

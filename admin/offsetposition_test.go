@@ -1,10 +1,12 @@
-package offsets
+package admin_test
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"kvorum/admin/offsets"
 )
 
 func TestParseSpan(t *testing.T) {
@@ -33,7 +35,7 @@ func TestParseSpan(t *testing.T) {
 		"@soon":                      "invalid time",
 		"99999999999999999999999999": "invalid offset",
 	} {
-		span, err := ParseSpan(text, now)
+		span, err := offsets.ParseSpan(text, now)
 		got := fmt.Sprintf("{%v <nil>}", span.From)
 		if span.To != nil {
 			got = fmt.Sprintf("{%v %v}", span.From, *span.To)
@@ -53,12 +55,12 @@ func TestRelativeTimesAcceptDaysAndWeeks(t *testing.T) {
 		"-1d": 24 * time.Hour, "-2w": 336 * time.Hour, "-1.5d": 36 * time.Hour, "-1w1d30m": 192*time.Hour + 30*time.Minute, "-90m": 90 * time.Minute,
 		"-5000w": now.Sub(time.UnixMilli(0)),
 	} {
-		if got, err := ParseTimestamp(text, now); err != nil || got != now.Add(-ago).UnixMilli() {
+		if got, err := offsets.ParseTimestamp(text, now); err != nil || got != now.Add(-ago).UnixMilli() {
 			t.Errorf("ParseTimestamp(%q) = %d, %v; want %v before now", text, got, err, ago)
 		}
 	}
 	for _, text := range []string{"-d", "-1.2.3d", "-1day", "1d", "-99999999999w"} {
-		if got, err := ParseTimestamp(text, now); err == nil {
+		if got, err := offsets.ParseTimestamp(text, now); err == nil {
 			t.Errorf("ParseTimestamp(%q) = %d, want an error", text, got)
 		}
 	}

@@ -1,10 +1,12 @@
-package security
+package admin_test
 
 import (
 	"fmt"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/admin/security"
 )
 
 // TestACLResources checks that ParseACLResource and String round-trip.
@@ -14,7 +16,7 @@ func TestACLResources(t *testing.T) {
 		"group:a:b": "GROUP a:b LITERAL", "cluster": "CLUSTER kafka-cluster LITERAL", "transactional-id:tx": "TRANSACTIONAL_ID tx LITERAL",
 		"delegation-token:id": "DELEGATION_TOKEN id LITERAL", "user:User:orders": "USER User:orders LITERAL",
 	} {
-		r, err := ParseACLResource(text)
+		r, err := security.ParseACLResource(text)
 		if got := fmt.Sprintf("%s %s %s", r.Type, r.Name, r.Pattern); err != nil || got != want {
 			t.Errorf("%s: got %s, %v; want %s", text, got, err, want)
 		}
@@ -23,11 +25,11 @@ func TestACLResources(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"", "orders", "topic", "topic:", "cluster:x", "any:x", "queue:x"} {
-		if r, err := ParseACLResource(text); err == nil {
+		if r, err := security.ParseACLResource(text); err == nil {
 			t.Errorf("%q is parsed as %v, want an error", text, r)
 		}
 	}
-	literal := ACLResource{kmsg.ACLResourceTypeGroup, "a*", kmsg.ACLResourcePatternTypeLiteral}
+	literal := security.ACLResource{Type: kmsg.ACLResourceTypeGroup, Name: "a*", Pattern: kmsg.ACLResourcePatternTypeLiteral}
 	if got := literal.String(); got != "group:a* (literal)" {
 		t.Errorf("a literal name that ends with an asterisk is formatted as %s", got)
 	}
@@ -35,21 +37,21 @@ func TestACLResources(t *testing.T) {
 
 // TestRule checks that the deciding ACL applies, and the authorizer settings if there is none.
 func TestRule(t *testing.T) {
-	entry := func(principal, host string, permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, resource string) ACL {
-		r, err := ParseACLResource(resource)
+	entry := func(principal, host string, permission kmsg.ACLPermissionType, operation kmsg.ACLOperation, resource string) security.ACL {
+		r, err := security.ParseACLResource(resource)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return ACL{r, principal, host, operation, permission}
+		return security.ACL{ACLResource: r, Principal: principal, Host: host, Operation: operation, Permission: permission}
 	}
 	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
-	entries := []ACL{
+	entries := []security.ACL{
 		entry("User:a", "*", allow, kmsg.ACLOperationWrite, "topic:orders"),
 		entry("User:*", "10.0.0.1", deny, kmsg.ACLOperationAll, "topic:ord*"),
 	}
-	open := &Authorizer{SuperUsers: []string{"User:root"}, AllowEveryone: true}
+	open := &security.Authorizer{SuperUsers: []string{"User:root"}, AllowEveryone: true}
 	for _, c := range []struct {
-		authorizer      *Authorizer
+		authorizer      *security.Authorizer
 		principal, host string
 		operation       kmsg.ACLOperation
 		resource        string
@@ -63,8 +65,8 @@ func TestRule(t *testing.T) {
 		{open, "User:root", "10.0.0.1", kmsg.ACLOperationRead, "topic:orders", "true super.users"},
 		{nil, "User:root", "", kmsg.ACLOperationRead, "topic:other", "false nothing"},
 	} {
-		r, _ := ParseACLResource(c.resource)
-		ruling := c.authorizer.Rule(entries, c.principal, c.host, []ACL{{ACLResource: r, Operation: c.operation}})[0]
+		r, _ := security.ParseACLResource(c.resource)
+		ruling := c.authorizer.Rule(entries, c.principal, c.host, []security.ACL{{ACLResource: r, Operation: c.operation}})[0]
 		got := fmt.Sprintf("%v %s", ruling.Allowed, ruling.By)
 		if ruling.ACL != nil {
 			got += " " + ruling.ACL.String()
@@ -74,7 +76,7 @@ func TestRule(t *testing.T) {
 		}
 	}
 	for resource, want := range map[string]bool{"topic:orders": false, "topic:other": true, "cluster": true} {
-		if r, _ := ParseACLResource(resource); open.Open(entries, r) != want || (*Authorizer)(nil).Open(entries, r) {
+		if r, _ := security.ParseACLResource(resource); open.Open(entries, r) != want || (*security.Authorizer)(nil).Open(entries, r) {
 			t.Errorf("Open(%s): want %v", resource, want)
 		}
 	}

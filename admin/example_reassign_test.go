@@ -1,4 +1,4 @@
-package reassign_test
+package admin_test
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // Add a replica with a throttle, wait for the reassignment, and remove the throttle.
-func ExampleStart() {
+func Example_reassignPartition() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 2, kvorumtest.Topics(kvorumtest.Topic{
 		Name: "orders", Replicas: 1, Records: []*kgo.Record{kgo.StringRecord("tea"), kgo.StringRecord("milk"), kgo.StringRecord("honey")},

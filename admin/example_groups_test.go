@@ -1,4 +1,4 @@
-package groups_test
+package admin_test
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 )
 
 // Plan the reset, review the plan, and then commit it.
-func ExampleResetOffsets() {
+func Example_resetOffsets() {
 	ctx := context.Background()
 	running, err := kvorumtest.New(ctx, 1, kvorumtest.Topics(kvorumtest.Topic{
 		Name: "orders", Records: []*kgo.Record{kgo.StringRecord("tea"), kgo.StringRecord("milk"), kgo.StringRecord("honey")},
