@@ -9,7 +9,7 @@ import (
 var offlineTools = []string{"admin/features", "admin/internal/localdir", "admin/metadata", "admin/migrate", "admin/restore", "admin/storage"}
 
 // unreachable lists libraries that some directories may not depend on, even indirectly. Every test binary and every program that imports one of these
-// directories would have to link the library.
+// directories would have to link the library. A library of another module includes the packages below it, and one of this module does not.
 var unreachable = []struct {
 	from, except []string
 	library      string
@@ -52,10 +52,11 @@ func (t *Tree) importChain(p *sourcePackage, library string, visited map[*source
 			continue
 		}
 		for _, spec := range f.syntax.Imports {
-			if under(imported(spec), library) {
+			target, ours := strings.CutPrefix(imported(spec), t.module+"/")
+			if imported(spec) == library || !ours && under(target, library) {
 				return []string{p.dir}
 			}
-			if target, ours := strings.CutPrefix(imported(spec), t.module+"/"); ours {
+			if ours {
 				if chain := t.importChain(t.byDir[target], library, visited); chain != nil {
 					return append([]string{p.dir}, chain...)
 				}
