@@ -53,7 +53,7 @@ func TestAdviceFollowsItsError(t *testing.T) {
 
 func TestOnlyJoinedErrorsStartNewLines(t *testing.T) {
 	err := fmt.Errorf("group %s: %w", "a\nb", output.MultilineError("c\nd", "e"))
-	for _, err := range []error{err, advice.Unhealthy(err)} {
+	for _, err := range []error{err, cliadvice.Unhealthy(err)} {
 		if got, want := cliadvice.Message(err), `group a\nb: c\nd`+"\ne"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -75,7 +75,7 @@ func TestExplainAddsOneActionToEachError(t *testing.T) {
 		`Get "registry": dial: refused`: &url.Error{Op: "Get", URL: "registry", Err: refused},
 		kerr.UnsupportedCompressionType.Error() + " Choose another codec with -z": kerr.UnsupportedCompressionType,
 	} {
-		if got := cliadvice.Message(advice.Explain(err)); got != want {
+		if got := cliadvice.Message(cliadvice.Explain(err)); got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}

@@ -44,7 +44,9 @@ func balanceOntoApache(ctx context.Context, t *testing.T, apache *peer.Node, our
 	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{ours[0].Client}, Timeout: cluster.WaitTimeout})
 	check(err)
 	defer c.Close()
-	configure := func(configs map[string]string) { check(admincluster.AlterBrokerConfigs(ctx, c, -1, configs, nil, false)) }
+	configure := func(configs map[string]string) {
+		check(admincluster.AlterBrokerConfigs(ctx, c, -1, configs, nil, false))
+	}
 	configure(map[string]string{"kvorum.balancer.mode": "auto", "kvorum.balancer.interval.ms": "100"})
 	cluster.Eventually(ctx, t, "the Apache Kafka broker to have its share", func(ctx context.Context) error {
 		s, err := balancing.New(c).Status(ctx, 0)
