@@ -35,7 +35,7 @@ func (p *proposer) appendData(epoch kafka.LeaderEpoch, base kafka.Offset, size i
 
 // pendingRequest returns a request that never completes.
 func pendingRequest() *dragonboat.RequestState {
-	//lint:ignore SA1019 there is no other way to make one
+	//nolint:staticcheck // The deprecated field is the only way to make one.
 	return &dragonboat.RequestState{CompletedC: make(chan dragonboat.RequestResult, 1)}
 }
 

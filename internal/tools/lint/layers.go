@@ -28,43 +28,6 @@ var layers = [][]string{
 // publicTestPackage starts whole nodes, so it does not belong to the layer of its parent directory. It cannot move, because its path is public API.
 const publicTestPackage = "broker/kvorumtest"
 
-// forbidden lists imports that the layers would allow, but that would break a design decision.
-var forbidden = []struct {
-	from   string
-	to     []string
-	reason string
-}{
-	{"quorum/raft", []string{"listener"}, "Raft has its own port and must not wait for client requests"},
-	{"broker/storage", []string{"broker/remote", "broker/replica"}, "a log is local, and learns of remote copies from its callers"},
-	{"broker/replica", []string{"broker/remote"}, "a replica reaches remote storage only through its Tier"},
-	{"console", []string{"broker", "node", "quorum"}, "the console works with any Kafka cluster, through package admin"},
-}
-
-// confined lists the directories that may import each third-party module, so that the choice of Raft library, store and Kafka clients stays
-// encapsulated. Tests may import these modules anywhere.
-var confined = map[string][]string{
-	"github.com/lni/dragonboat/v4":      {"quorum/raft"},
-	"github.com/cockroachdb/pebble/v2":  {"metadatalog", "internal/vfs", "integration/sim"}, // The simulator uses its file systems.
-	"github.com/segmentio/kafka-go":     {"admin"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"cmd", "admin", publicTestPackage, "integration/kit", "integration/torture"},
-	"github.com/twmb/franz-go/pkg/kadm": {"cmd", "admin", publicTestPackage, "integration/kit", "integration/torture"},
-	"github.com/Azure":                  {"broker/remote/bucket", "internal/testkit/testazure"},
-	"github.com/aws":                    {"broker/remote/bucket", "security/awscreds", "security/mskiam"},
-	"github.com/spf13/cobra":            {"cmd"},
-	"github.com/go-zookeeper/zk":        {"migration/zk"},
-	"github.com/jcmturner/gokrb5/v8":    {"internal/testkit/testkdc", "security/kerberos"},
-	"github.com/cockroachdb/pebble/vfs": {"quorum/raft/internal/unstable"},
-
-	// These libraries lack limits or checks, which the listed packages add.
-	"github.com/bufbuild/protocompile":      {"admin/schemas"},
-	"go.opentelemetry.io/proto/slim/otlp":   {"broker/telemetry", "integration"},
-	"github.com/coreos/go-oidc/v3":          {"security/oidc"},
-	"github.com/santhosh-tekuri/jsonschema": {"admin/schemas"},
-	"github.com/twmb/avro":                  {"admin/schemas"},
-	"github.com/youmark/pkcs8":              {"security/stores"},
-	"software.sslmate.com/src/go-pkcs12":    {"security/stores"},
-}
-
 // layerOf returns the entry of layers that contains a package, and the index of its layer. The index is -1 if there is no such entry.
 func layerOf(dir string) (owner string, layer int) {
 	owner, _, _ = strings.Cut(dir, "/")

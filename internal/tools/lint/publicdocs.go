@@ -110,3 +110,19 @@ func inspectPublic(file *ast.File, visit func(ast.Node)) {
 func isUnstable(doc *ast.CommentGroup) bool { return unstableNotice.MatchString(doc.Text()) }
 
 func isInternal(dir string) bool { return slices.Contains(strings.Split(dir, "/"), "internal") }
+
+// qualifiedName returns "import/path.Name" if n refers to a name in an imported package, and otherwise "".
+func (f *sourceFile) qualifiedName(n ast.Node) string {
+	selector, ok := n.(*ast.SelectorExpr)
+	if !ok {
+		return ""
+	}
+	if x, ok := selector.X.(*ast.Ident); ok {
+		for _, spec := range f.syntax.Imports {
+			if p := imported(spec); localName(spec, p) == x.Name {
+				return p + "." + selector.Sel.Name
+			}
+		}
+	}
+	return ""
+}

@@ -1,6 +1,6 @@
-// Package lint checks rules that the compiler does not: which packages may import which, what a pure package may not use, and how code is named,
-// documented and split into files. It is not part of the product: its test reads the whole tree, and no package imports it. Each rule has a bad
-// example in testdata that proves it can fail.
+// Package lint checks rules that the linters in .golangci.yml cannot express: the order of the layers, indirect dependencies, what a pure package may not
+// use, and how code is named, documented and split into files. It is not part of the product: its test reads the whole tree, and no package imports it.
+// Each rule has a bad example in testdata that proves it can fail.
 package lint
 
 import (
@@ -51,7 +51,6 @@ type sourcePackage struct {
 type sourceFile struct {
 	path      string
 	lines     int
-	long      []int // numbers of the lines longer than maxColumns
 	test      bool
 	generated bool
 	syntax    *ast.File
@@ -125,7 +124,6 @@ func (t *Tree) add(root fs.FS, name string) error {
 	p.files = append(p.files, &sourceFile{
 		path:      name,
 		lines:     strings.Count(string(text), "\n"),
-		long:      longLines(string(text)),
 		test:      strings.HasSuffix(name, "_test.go"),
 		generated: ast.IsGenerated(syntax),
 		syntax:    syntax,
@@ -145,7 +143,6 @@ func (t *Tree) Check() []Violation {
 		found = append(found, t.checkNames(p)...)
 		found = append(found, t.checkLength(p)...)
 		found = append(found, t.checkOwnTerms(p)...)
-		found = append(found, t.checkBounds(p)...)
 		found = append(found, t.checkLogKeys(p)...)
 		found = append(found, t.checkRunbooks(p)...)
 	}

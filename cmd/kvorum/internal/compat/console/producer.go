@@ -236,7 +236,6 @@ func (l *lineReader) record(text string) (*kgo.Record, error) {
 	if l.parseHeaders {
 		headers, rest, ok := strings.Cut(line, l.delimiter)
 		if !ok && !l.ignoreError {
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return nil, fmt.Errorf("No headers delimiter found on line number %d: '%s'", l.line, text)
 		}
 		if ok {
@@ -251,7 +250,6 @@ func (l *lineReader) record(text string) (*kgo.Record, error) {
 	if l.parseKey {
 		key, rest, ok := strings.Cut(line, l.keySeparator)
 		if !ok && !l.ignoreError {
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return nil, fmt.Errorf("No key separator found on line number %d: '%s'", l.line, text)
 		}
 		if ok {
@@ -269,10 +267,8 @@ func (l *lineReader) headers(r *kgo.Record, text string) error {
 		case !ok && l.ignoreError:
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: pair})
 		case !ok:
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("No header key separator found in pair '%s' on line number %d", pair, l.line)
 		case l.isNull(key):
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Header keys should not be equal to the null marker '%s' as they can't be null", key)
 		default:
 			r.Headers = append(r.Headers, kgo.RecordHeader{Key: key, Value: l.bytes(value)})

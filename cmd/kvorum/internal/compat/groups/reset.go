@@ -221,7 +221,6 @@ func (t *groupsTool) resetPartitions(ctx context.Context, committed kadm.OffsetR
 		}
 		for _, id := range ids {
 			if _, ok := topics[name].Partitions[id]; !ok {
-				//lint:ignore ST1005 the message matches Apache Kafka's
 				return nil, fmt.Errorf("The partitions \"%s-%d\" do not exist", name, id)
 			}
 			if found.Lookup(name, id) {

@@ -289,7 +289,7 @@ func (t *shareGroupsTool) runReset(ctx context.Context, cmd *cobra.Command) erro
 		return err
 	}
 	if len(described) > 0 && described[0].GroupState != "Empty" {
-		return fmt.Errorf("Share group '%s' is not empty.", group) //lint:ignore ST1005 the message matches Apache Kafka's
+		return fmt.Errorf("Share group '%s' is not empty.", group)
 	}
 	current, err := t.Cluster.ShareOffsets(ctx, group)
 	if err != nil {

@@ -155,10 +155,8 @@ func (t *streamsGroupsTool) deleteGroup(ctx context.Context, all []kmsg.ListGrou
 	i := slices.IndexFunc(all, func(g kmsg.ListGroupsResponseGroup) bool { return g.Group == name })
 	switch {
 	case i < 0:
-		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("java.lang.IllegalArgumentException: Group '%s' does not exist or is not a streams group.", name)
 	case all[i].GroupState != "Empty":
-		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("org.apache.kafka.common.errors.GroupNotEmptyException: Streams group '%s' is not EMPTY.", name)
 	}
 	if t.allInternal {

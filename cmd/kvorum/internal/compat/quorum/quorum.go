@@ -126,12 +126,10 @@ func (t *quorumTool) removeController() *cobra.Command {
 			"    --controller-id 3 --controller-directory-id DIRECTORY-ID",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if id < 0 {
-				//lint:ignore ST1005 the message matches Apache Kafka's
 				return fmt.Errorf("Invalid negative --controller-id: %d", id)
 			}
 			parsed, err := kafka.ParseUUID(directory)
 			if err != nil {
-				//lint:ignore ST1005 the message matches Apache Kafka's
 				return fmt.Errorf("Failed to parse --controller-directory-id: %w", err)
 			}
 			gone := &quorum.VoterChange{NodeID: kafka.NodeID(id), DirectoryID: parsed}
@@ -167,7 +165,6 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *quorum.VoterChange, dr
 	if dryRun {
 		removed, unregistered = "DRY RUN of removing", "DRY RUN of unregistering"
 	} else if err := t.change(cmd.Context(), gone); errors.Is(err, kerr.VoterNotFound) || errors.Is(err, kerr.UnsupportedVersion) {
-		//lint:ignore ST1005 the message matches Apache Kafka's
 		return fmt.Errorf("Failed to remove KRaft voter %d: %w. %s", gone.NodeID, err, how)
 	} else if err != nil {
 		return err
@@ -183,7 +180,6 @@ func (t *quorumTool) unregister(cmd *cobra.Command, gone *quorum.VoterChange, dr
 			err = quorum.UnregisterController(ctx, access, gone.NodeID, t.Controller != "")
 		}
 		if err != nil {
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Failed to unregister controller %d: %w. %s", gone.NodeID, err, how)
 		}
 	}

@@ -195,7 +195,6 @@ func (t *reassignTool) moveDirs(ctx context.Context, wanted map[replicaOn]string
 			for _, r := range slices.SortedFunc(maps.Keys(left), compareReplicas) {
 				names = append(names, r.String())
 			}
-			//lint:ignore ST1005 the message matches Apache Kafka's
 			return fmt.Errorf("Timed out before log directory move%s could be started for: %s", plural(len(left)), strings.Join(names, ","))
 		}
 		if len(left) > 0 && !clock.Sleep(ctx, dirMoveRetryInterval) {

@@ -106,7 +106,6 @@ func (t *topicsTool) runCreate(ctx context.Context) error {
 			"To avoid issues it is best to use either, but not both.")
 	}
 	if t.partitions == 0 || t.partitions < -1 {
-		//lint:ignore ST1005 the message matches Apache Kafka's
 		return fmt.Errorf("The partitions must be greater than 0")
 	}
 	topic := kmsg.NewCreateTopicsRequestTopic()
@@ -183,7 +182,6 @@ func (t *topicsTool) matching(ctx context.Context) ([]string, error) {
 		}
 	}
 	if len(names) == 0 && t.topic != "" && !t.list && !t.ifExists {
-		//lint:ignore ST1005 the message matches Apache Kafka's
 		return nil, fmt.Errorf("Topic '%s' does not exist as expected", t.topic)
 	}
 	return names, nil
