@@ -1,10 +1,10 @@
 # Functions shared by the scripts in .ci. Source this file from the repository root, with strict mode enabled.
 
-# The linter versions are pinned, so that every machine reports the same findings.
-STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+# The linter's version is pinned, so that every machine reports the same findings.
 GOLANGCI_LINT=golangci-lint=2.12.2
 
 repository=$PWD
+binary=$repository/.cache/integration/kvorum
 user_cache=${XDG_CACHE_HOME:-$HOME/.cache}
 [[ $(uname) != Darwin ]] || user_cache=$HOME/Library/Caches
 
@@ -15,9 +15,6 @@ help_if_requested() {
   exit
 }
 
-# durations describes the stages that passed, for the final summary.
-durations=()
-
 # stage NAME COMMAND... runs one stage and prints its name and duration. If the command fails, the script exits.
 stage() {
   local stage=$1 began=$SECONDS
@@ -26,7 +23,7 @@ stage() {
   rm -f "$repository/.cache/tests/${stage//\//-}".{json,tsv}
   printf '=== %s\n' "$stage"
   if "$@"; then
-    durations+=("$(printf '%-12s %5ds' "$stage" $((SECONDS - began)))")
+    slowest "$stage"
     printf -- '--- %s: ok in %ds\n' "$stage" $((SECONDS - began))
   else
     local code=$?
@@ -46,32 +43,37 @@ gotest() {
     "$files.report" -skips "${expected_skips:-}" -graph "$files.graph" -times "$files.tsv"
 }
 
-# slowest STAGE... prints the packages whose tests took longest in these stages, and the totals.
+# slowest STAGE prints the packages whose tests took longest in the stage, and the totals.
 slowest() {
-  local stage file
-  for stage; do
-    file=$repository/.cache/tests/$stage.tsv
-    [[ -s $file ]] || continue
-    printf '%8s %8s %8s  seconds in the stage %s\n' compile link run "$stage"
-    awk '{ print $1 + $2 + $3, $0 }' "$file" | sort -rn | awk -v row='%8.1f %8.1f %8.1f  %s\n' '
-      NR <= 15 { printf row, $2, $3, $4, $5 }
-      { compile += $2; link += $3; run += $4 }
-      END { printf row, compile, link, run, "all " NR " packages" }'
-  done
+  local file=$repository/.cache/tests/${1//\//-}.tsv
+  [[ -s $file ]] || return 0
+  printf '%8s %8s %8s  seconds\n' compile link run
+  awk '{ print $1 + $2 + $3, $0 }' "$file" | sort -rn | awk -v row='%8.1f %8.1f %8.1f  %s\n' '
+    NR <= 10 { printf row, $2, $3, $4, $5 }
+    { compile += $2; link += $3; run += $4 }
+    END { printf row, compile, link, run, "all " NR " packages" }'
+}
+
+# fixed_inputs makes every run use the same seeds, and the stored corpus of each fuzz target. .ci/soak searches for new inputs.
+fixed_inputs() {
+  export RAPID_SEED=1
+  unset KVORUM_SEED KVORUM_SEEDS KVORUM_SOAK KVORUM_PEERS
 }
 
 # in_memory puts temporary files in /dev/shm if at least 16 GiB of memory is available. The tests create, sync and delete so many small files that disk I/O
-# otherwise takes a third of their time. The caller removes memory_directory.
+# otherwise takes a third of their time.
 in_memory() {
   [[ -w /dev/shm && $(awk '/^MemAvailable/ { print int($2 / 2 ^ 20) }' /proc/meminfo) -ge 16 ]] || return 0
   memory_directory=$(mktemp -d /dev/shm/kvorum.XXXXXX)
+  trap 'rm -rf "$memory_directory"' EXIT
   export TMPDIR=$memory_directory
 }
 
-# trim_paths keeps the source directory out of the build cache keys. Otherwise, the upgrade tests would compile every package of an earlier release again.
-trim_paths() {
-  GOFLAGS="$(go env GOFLAGS) -trimpath"
-  export GOFLAGS
+# with_peers FLAG... runs go test in the peers tier, on one build of the binary. Two packages run at a time, because one suite leaves the CPU idle nearly
+# half of the time. Results are not cached, because the test cache does not track the programs that a suite starts.
+with_peers() {
+  go build -o "$binary" ./cmd/kvorum &&
+  KVORUM_BINARY=$binary KVORUM_PEERS=required expected_skips='soak tier,manual test' gotest -vet=off -tags processes -p 2 -count 1 -timeout 20m "$@"
 }
 
 # install COMMAND PACKAGE installs the system package if the command is missing.
@@ -138,15 +140,17 @@ tools() {
   java -version 2>&1 | head -n 1
 }
 
-# golangci checks the lines that changed after the commit that .golangci.yml names. It loads only the packages that have such lines.
+# golangci ARGUMENT... runs the linters of .golangci.yml, which reports only new lines. A change can also cause a finding on an older line, such as a function
+# that has lost its last caller. The second command reports those from the cache of the first, except for the linters that older code need not satisfy.
 golangci() {
-  local name=${GOLANGCI_LINT/=/-} since changed
+  local name=${GOLANGCI_LINT/=/-} findings
   local program=$user_cache/kvorum-$name/bin/golangci-lint
+  local -x GOGC=400 GOMEMLIMIT=6GiB
   { [[ -x $program ]] || create_conda "$name" "$GOLANGCI_LINT"; } &&
-  since=$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml) &&
-  git cat-file -e "$since" &&
-  changed=$(changed_since "$since") &&
-  GOGC=400 GOMEMLIMIT=4GiB xargs -r "$program" run <<< "$changed"
+  git cat-file -e "$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml)" &&
+  "$program" run "$@" &&
+  findings=$("$program" run --new-from-rev= --issues-exit-code 0 --show-stats=false --output.text.print-issued-lines=false "$@") &&
+  ! grep -vE '^$| \((bodyclose|errcheck|errorlint)\)$' <<< "$findings"
 }
 
 # formatted fails if gofmt would change any files, and lists them.
@@ -170,13 +174,10 @@ with_declared() {
   "${@:2}" -run "^($(cut -d ' ' -f 2 <<< "$tests" | sort -u | paste -sd '|'))\$" "${packages[@]}"
 }
 
-# changed_since COMMIT lists the packages of the main module with Go files that differ from the commit, including uncommitted changes.
-changed_since() {
+# changed lists the packages whose Go files differ from main, including uncommitted changes. It omits integration/, whose suites take long.
+changed() {
   local all
-  all=$(go list ./... | sed 's/^kvorum/./' | sort) || return
-  { git diff --name-only --diff-filter=d "$1" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
+  all=$(packages | sed 's/^kvorum/./' | sort) || return
+  { git diff --name-only --diff-filter=d "$(git merge-base HEAD main)" -- '*.go'; git ls-files --others --exclude-standard -- '*.go'; } |
     xargs -r -n 1 dirname | sed 's|^|./|' | sort -u | comm -12 - <(echo "$all")
 }
-
-# changed lists the packages that differ from main. It omits integration/, which .ci/run covers.
-changed() { changed_since "$(git merge-base HEAD main)" | sed '/^\.\/integration\//d'; }

@@ -1,3 +1,5 @@
+//go:build processes
+
 package node_test
 
 import (
@@ -90,7 +92,7 @@ func TestLargestFieldsInDefaultFrames(t *testing.T) {
 
 func TestCombinedNodeForwardsALargeRequestToItself(t *testing.T) {
 	testtier.WithoutRace(t, "it does not fit in the memory cap")
-	testtier.Processes(t)
+	testtier.Default(t)
 	n := startWalkedNode(t, protocol.DefaultMaxFrame, 2<<30)
 	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: 30_000}
 	req.UnknownTags.Set(1000, make([]byte, 70<<20)) // Two such frames exceed the budget.
@@ -101,7 +103,7 @@ func TestCombinedNodeForwardsALargeRequestToItself(t *testing.T) {
 
 func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
 	testtier.WithoutRace(t, "it does not fit in the memory cap")
-	testtier.Processes(t)
+	testtier.Default(t)
 	n := startWalkedNode(t, 1<<20, 2<<30)
 	api, _ := protocol.Lookup(protocol.KeySetAsideRecords)
 	for _, c := range []struct {
@@ -119,7 +121,7 @@ func TestLargeDocumentsAreAuthorizedBeforeDecoding(t *testing.T) {
 // walkAPIs runs check for each API on a new node, which crashes if it exceeds its memory cap.
 func walkAPIs(t *testing.T, frame int, check func(*walkFixture)) {
 	testtier.WithoutRace(t, "it changes allocations and CPU time")
-	testtier.Processes(t)
+	testtier.Default(t)
 	percent := debug.SetGCPercent(400) // Generating the requests creates only garbage.
 	t.Cleanup(func() { debug.SetGCPercent(percent) })
 	slots := make(chan struct{}, 3)

@@ -1,4 +1,4 @@
-# Fast checks for pushes and pull requests. The full checks are in .ci/run (docs/internals/testing.md).
+# Fast checks for pushes and pull requests. The other checks are in .ci/run and .ci/full (docs/internals/testing.md).
 name: Test
 
 on:

@@ -4,7 +4,7 @@
 // `make bench` runs the benchmarks that docs/reference/benchmarks.md publishes; package publish lists them. The others are for investigations, and only log
 // their figures:
 //
-//	KVORUM_BENCH=1 KVORUM_PEERS=required go test -count 1 -timeout 2h -v -run TEST ./integration/bench
+//	KVORUM_BENCH=1 KVORUM_PEERS=required go test -tags processes -count 1 -timeout 2h -v -run TEST ./integration/bench
 //
 // TestTransactions and TestControllers compare transactions and metadata changes with Apache Kafka. The TestDataPath benchmarks compare kvorum with
 // package floor. With KVORUM_BENCH_QUICK=1 instead of KVORUM_BENCH=1, they run three rounds without a warm-up and without Apache Kafka. The TestCommits

@@ -1,3 +1,5 @@
+//go:build processes
+
 package kit
 
 import (
@@ -83,13 +85,6 @@ func TestToolExit(t *testing.T) {
 	}
 	if _, err := driver.Tool(context.Background(), peer.Storage, "random-uuid"); err != nil {
 		t.Errorf("the driver is unusable after a tool failure: %v", err)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

@@ -81,3 +81,10 @@ func TestTailBeginsWithAWholeLine(t *testing.T) {
 		t.Errorf("unexpected tail %.40q ... %q", tail, tail[len(tail)-20:])
 	}
 }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

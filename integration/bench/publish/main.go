@@ -99,7 +99,8 @@ func (r results) measure(ctx context.Context, p part) error {
 	}
 	defer log.Close()
 	fmt.Printf("%s: measuring, see %s\n", p.name, log.Name())
-	test := exec.CommandContext(ctx, "go", "test", "-count", "1", "-timeout", "1h", "-v", "-run", "^("+strings.Join(p.tests, "|")+")$", "./"+p.dir)
+	test := exec.CommandContext(ctx, "go", "test", "-tags", "processes", "-count", "1", "-timeout", "1h", "-v",
+		"-run", "^("+strings.Join(p.tests, "|")+")$", "./"+p.dir)
 	test.Dir, test.Stdout, test.Stderr = testrepo.Path(), log, log
 	test.Env = slices.Concat(os.Environ(), p.env, []string{"KVORUM_BENCH=1", "KVORUM_PEERS=required", figures.FileVariable + "=" + partial})
 	started := time.Now()

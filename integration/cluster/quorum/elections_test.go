@@ -1,3 +1,5 @@
+//go:build processes
+
 package quorum
 
 import (
@@ -12,13 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/integration/kit/cluster"
-	"kvorum/internal/testkit/testtier"
 )
 
 // TestAdminResultsAcrossElections forces controller elections while clients send requests that would fail if they were executed twice. The clients use a
 // broker that stays up, and do not retry, so every second attempt comes from that broker.
 func TestAdminResultsAcrossElections(t *testing.T) {
-	testtier.Processes(t)
 	ctx := t.Context()
 	d := cluster.StartReference(ctx, t)
 	var cycles atomic.Int64

@@ -1,3 +1,5 @@
+//go:build processes
+
 package security
 
 import (
@@ -102,6 +104,8 @@ func (r *realm) file(principal, keytab string) string {
 
 // TestKerberos produces with several client libraries, using Kerberos, to a kvorum and an Apache Kafka broker, and consumes all the records. It also
 // checks that a principal without ACLs is denied, and that clients with tickets keep working after the KDC has stopped.
+//
+//kvorum:gate
 func TestKerberos(t *testing.T) {
 	testtier.Peers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

@@ -1,3 +1,5 @@
+//go:build processes
+
 package clients
 
 import (
@@ -66,6 +68,8 @@ var clients = []struct {
 }
 
 // TestClients has each client produce to and consume from its own topic. franz-go and the Java client also consume every topic.
+//
+//kvorum:gate
 func TestClients(t *testing.T) {
 	testtier.Peers(t)
 	ctx := context.Background()

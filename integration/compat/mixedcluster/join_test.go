@@ -1,3 +1,5 @@
+//go:build processes
+
 package mixedcluster
 
 import (
@@ -54,6 +56,8 @@ func TestJoinKvorum(t *testing.T) {
 }
 
 // TestJoinApache runs the same broker with Apache Kafka's controllers, which serve metadata records before they are committed.
+//
+//kvorum:gate
 func TestJoinApache(t *testing.T) {
 	kit := peer.Require(t, peer.Versions[len(peer.Versions)-1])
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -1,3 +1,5 @@
+//go:build processes
+
 package responses
 
 import "github.com/twmb/franz-go/pkg/kmsg"

@@ -1,3 +1,5 @@
+//go:build processes
+
 package tools
 
 // differences lists the commands whose output for kvorum differs from the output for Apache Kafka, with the missing lines (-), the extra lines (+)

@@ -51,10 +51,10 @@ type program struct {
 var built, planted program
 
 // Binary builds ./cmd/kvorum into the module's .cache directory, once per test binary, and returns its path. If KVORUM_BINARY is set, Binary returns
-// that path instead. The test is in the processes tier.
+// that path instead.
 func Binary(t testing.TB) string {
 	t.Helper()
-	testtier.Processes(t)
+	testtier.Default(t)
 	if path := os.Getenv("KVORUM_BINARY"); path != "" {
 		return path
 	}
@@ -65,7 +65,7 @@ func Binary(t testing.TB) string {
 // KVORUM_BINARY_PLANTED selects a prebuilt binary.
 func PlantedBinary(t testing.TB) string {
 	t.Helper()
-	testtier.Processes(t)
+	testtier.Default(t)
 	if path := os.Getenv("KVORUM_BINARY_PLANTED"); path != "" {
 		return path
 	}

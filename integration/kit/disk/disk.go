@@ -25,7 +25,7 @@ const insideEnv = "KVORUM_TEST_INSIDE_NAMESPACE"
 // InMountNamespace reruns the calling test in a new mount namespace. It returns true in the rerun and false in the original process.
 func InMountNamespace(t *testing.T) bool {
 	t.Helper()
-	testtier.Processes(t)
+	testtier.Default(t)
 	if os.Getenv(insideEnv) != "" {
 		return true
 	}

@@ -42,7 +42,7 @@ type Image struct {
 // an image.
 func MountImage(t testing.TB, dir string) *Image {
 	t.Helper()
-	testtier.Processes(t)
+	testtier.Default(t)
 	_, err := exec.LookPath("fsfreeze")
 	testtier.Needs(t, "fsfreeze", err)
 	file := filepath.Join(t.TempDir(), "disk.img")

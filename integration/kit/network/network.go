@@ -33,7 +33,7 @@ var created atomic.Int64
 // New creates namespaces for the given number of hosts and removes them when the test ends. It needs Linux, root and the ip command.
 func New(t testing.TB, hosts int) *Network {
 	t.Helper()
-	testtier.Processes(t)
+	testtier.Default(t)
 	n := &Network{t: t, name: fmt.Sprintf("kv%x-%x", os.Getpid(), created.Add(1)), size: hosts}
 	testtier.Needs(t, "root and the ip command, to create network namespaces", ip("netns", "add", n.hub()))
 	t.Cleanup(n.remove)

@@ -1,3 +1,5 @@
+//go:build processes
+
 package upgrade
 
 import (
@@ -13,6 +15,8 @@ import (
 
 // TestLastReleaseKeepsOrRefusesNewerData starts the last release on a directory of this version after a power loss. The release must not start while the
 // directory is marked as needing a later one. Without the mark, it must serve every record, including those in the write-ahead log.
+//
+//kvorum:gate
 func TestLastReleaseKeepsOrRefusesNewerData(t *testing.T) {
 	old, _ := previous(t)
 	s := newStoredCluster(t, cluster.Binary(t), secondRelease) // The cluster needs no bucket.

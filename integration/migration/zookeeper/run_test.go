@@ -1,3 +1,5 @@
+//go:build processes
+
 package zookeeper
 
 import (
@@ -284,6 +286,8 @@ func compare(ctx context.Context, t testing.TB, z *zk.Client, im *image.Image) {
 
 // TestWholeMigrationByRunners migrates the recorded cluster with runners and a real ZooKeeper. It covers the copy, dual write, a failover, a
 // temporary ZooKeeper outage, a competing controller and the operator's recovery from it, and finalization.
+//
+//kvorum:gate
 func TestWholeMigrationByRunners(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()

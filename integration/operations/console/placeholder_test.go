@@ -1,3 +1,5 @@
+//go:build processes
+
 package console
 
 import (
@@ -8,6 +10,8 @@ import (
 )
 
 // TestLatestPlaceholderIsVisibleWhileLoading checks the style sheet on an unfinished document, where a browser matches some selectors differently.
+//
+//kvorum:gate
 func TestLatestPlaceholderIsVisibleWhileLoading(t *testing.T) {
 	browser, checked := launch(t), make(chan struct{})
 	mux := http.NewServeMux()

@@ -1,3 +1,5 @@
+//go:build processes
+
 package helm
 
 import (
@@ -5,12 +7,12 @@ import (
 	"testing"
 
 	kube "kvorum/integration/kit/kubernetes"
-	"kvorum/internal/testkit/testtier"
 )
 
 // TestUnsecuredSingleNode installs the smallest cluster, and checks that its data survives an upgrade. Writes stall while the only broker restarts.
+//
+//kvorum:gate
 func TestUnsecuredSingleNode(t *testing.T) {
-	testtier.Soak(t)
 	k := newKubernetes(t)
 	k.runNotes(k.sh(install + "--set brokers.replicas=1,controllers.replicas=1,replicationFactor=1,security.enabled=false,rack.enabled=false"))
 	k.pod("kvorum-broker-0").kvorum(fmt.Sprintf("topic create %s --partitions %d", kube.LoadTopic, kube.LoadPartitions))

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build processes && linux
 
 package monitoring
 
@@ -173,6 +173,7 @@ func (s *testCluster) recordsAreCorrupt() {
 
 const scrubAlertTests = "testdata/scrub-alerts.yml"
 
+//kvorum:gate
 func TestScrubAlerts(t *testing.T) {
 	requirePrometheus(t)
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", scrubAlertTests).CombinedOutput(); err != nil {

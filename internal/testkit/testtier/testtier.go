@@ -2,46 +2,28 @@
 //
 //	short      go test -short ./...
 //	default    go test ./...
-//	processes  KVORUM_PROCESSES=1 go test ./...
-//	peers      KVORUM_PEERS=required go test ./...    (.ci/run)
-//	soak       KVORUM_SOAK=1, in addition             (.ci/soak)
+//	processes  go test -tags processes ./...
+//	peers      KVORUM_PEERS=required go test -tags processes ./...    (.ci/full)
+//	soak       KVORUM_SOAK=1, in addition                             (.ci/soak)
 //
-// A test that declares nothing is in the short tier, and therefore runs in every tier. The functions of integration/kit that start a process declare
-// the tier for their caller. The command in the list directory finds the declarations for the CI scripts. The command in the report directory recognizes
-// a skip by the text before the colon in its message, and fails on a skip that the CI stage does not expect.
+// A test that declares nothing is in the short tier, and therefore runs in every tier. A build tag selects the processes tier, so that the default tier does
+// not link its suites. The functions of integration/kit declare the other tiers for their caller. internal/tools/testlist finds the declarations for the CI
+// scripts. internal/tools/testreport recognizes a skip by the text before the colon in its message, and fails on a skip that the CI stage does not expect.
 package testtier
 
 import (
-	"flag"
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 )
 
-// inDefaultTier has the names of the top-level tests that have called Default.
-var inDefaultTier sync.Map
-
-// Default declares a test that the short tier skips, because it starts a process or changes the machine's mounts. The test stays in the default tier
-// even if it then uses a function that calls Processes.
+// Default declares a test that the short tier skips, because it starts a process or changes the machine's networks or mounts.
 func Default(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("default tier: run without -short")
 	}
-	inDefaultTier.Store(topLevel(t), true)
-}
-
-// Processes declares a test that runs a cluster as separate processes, or changes the machine's networks or disks. It runs if KVORUM_PROCESSES is set,
-// in the later tiers, and if the command selects it with -run or -bench.
-func Processes(t testing.TB) {
-	t.Helper()
-	_, declared := inDefaultTier.Load(topLevel(t))
-	if !declared && !isSet("KVORUM_PROCESSES") && !peersEnabled(t) && !Soaking() && !selected() {
-		t.Skip("processes tier: set KVORUM_PROCESSES=1, or select the test with -run")
-	}
-	Default(t)
 }
 
 // Peers declares a test that downloads or runs programs other than this commit's kvorum. It runs if KVORUM_PEERS is "on" or "required".
@@ -96,8 +78,8 @@ func Manual(t testing.TB, setting string) {
 	}
 }
 
-// Sequential declares a test that runs on one goroutine and is slow with the race detector. Only the soak tier runs it with the race detector. Call
-// Sequential from the test function itself, so that .ci/soak finds the test.
+// Sequential declares a test that has little concurrency and is slow with the race detector. Only .ci/full runs it with the race detector. Call Sequential
+// from the test function itself, so that the script finds the test.
 func Sequential(t testing.TB) {
 	t.Helper()
 	if Race {
@@ -113,16 +95,6 @@ func peersEnabled(t testing.TB) bool {
 		t.Fatalf("invalid KVORUM_PEERS=%s: must be on, required or off", mode)
 	}
 	return mode == "on" || mode == "required"
-}
-
-// selected reports whether the command names the tests or benchmarks to run.
-func selected() bool {
-	return flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.bench").Value.String() != ""
-}
-
-func topLevel(t testing.TB) string {
-	name, _, _ := strings.Cut(t.Name(), "/")
-	return name
 }
 
 func isSet(setting string) bool {

@@ -21,7 +21,6 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 	manual := func(t testing.TB) { Manual(t, "KVORUM_OTHER=all") }
 	missing := func(t testing.TB) { Needs(t, "root", os.ErrPermission) }
 	present := func(t testing.TB) { Needs(t, "root", nil) }
-	endToEnd := func(t testing.TB) { Default(t); Processes(t) }
 	short := testing.Short()
 	for _, c := range []struct {
 		name, setting   string
@@ -29,12 +28,6 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		skipped, failed bool
 	}{
 		{"default", "KVORUM_PEERS=", Default, short, false},
-		{"processes", "KVORUM_PROCESSES=", Processes, short || !selected(), false},
-		{"processes", "KVORUM_PROCESSES=1", Processes, short, false},
-		{"processes", "KVORUM_PEERS=off", Processes, short || !selected(), false},
-		{"processes", "KVORUM_PEERS=required", Processes, short, false},
-		{"processes", "KVORUM_SOAK=1", Processes, short, false},
-		{"end to end", "KVORUM_PROCESSES=", endToEnd, short, false},
 		{"missing", "KVORUM_PEERS=on", missing, true, false},
 		{"missing", "KVORUM_PEERS=required", missing, false, true},
 		{"present", "KVORUM_PEERS=required", present, false, false},
@@ -43,7 +36,6 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		{"peers", "KVORUM_PEERS=on", Peers, short, false},
 		{"peers", "KVORUM_PEERS=required", Peers, short, false},
 		{"peers", "KVORUM_PEERS=yes", Peers, false, true},
-		{"processes", "KVORUM_PEERS=1", Processes, false, true},
 		{"soak", "KVORUM_PEERS=required", soak, true, false},
 		{"soak", "KVORUM_SOAK=0", soak, true, false},
 		{"soak", "KVORUM_SOAK=1", soak, short, false},
@@ -55,8 +47,7 @@ func TestEnvironmentSelectsTheTier(t *testing.T) {
 		{"sequential", "KVORUM_SOAK=1", Sequential, Race && short, false},
 	} {
 		t.Run(c.name+"/"+c.setting, func(t *testing.T) {
-			inDefaultTier.Clear()
-			for _, name := range []string{"KVORUM_PROCESSES", "KVORUM_PEERS", "KVORUM_SOAK"} {
+			for _, name := range []string{"KVORUM_PEERS", "KVORUM_SOAK"} {
 				t.Setenv(name, "")
 			}
 			name, value, _ := strings.Cut(c.setting, "=")

@@ -10,9 +10,11 @@
 //	race        packages outside integration that can run goroutines
 //	benchmark   packages outside integration with benchmarks
 //	fuzz        packages with fuzz targets
+//	processes   packages with tests that need the processes build tag
 //
 // These kinds print a package and a function per line:
 //
+//	gate        tests whose comment has the directive //kvorum:gate
 //	planted     tests that need the planted build tag
 //	soak        tests that call testtier.Soak
 //	sequential  tests that call testtier.Sequential
@@ -31,7 +33,7 @@ func main() {
 		os.Exit(1)
 	}
 	if len(os.Args) != 2 || len(found[os.Args[1]]) == 0 {
-		fmt.Fprintf(os.Stderr, "no tests of kind %q: specify race, benchmark, fuzz, planted, soak, sequential or manual\n", os.Args[1:])
+		fmt.Fprintf(os.Stderr, "no tests of kind %q: specify race, benchmark, fuzz, processes, gate, planted, soak, sequential or manual\n", os.Args[1:])
 		os.Exit(2)
 	}
 	for _, line := range found[os.Args[1]] {

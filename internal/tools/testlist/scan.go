@@ -15,7 +15,7 @@ import (
 )
 
 // knownTags are the build tags that a test file may use. CI sets no other tag, so another tag could hide a test from every tier.
-var knownTags = []string{"planted", "linux", "darwin", "windows", "unix", "amd64", "arm64"}
+var knownTags = []string{"planted", "processes", "linux", "darwin", "windows", "unix", "amd64", "arm64"}
 
 // scanner collects the declarations of one module. Packages are named as on the command line, such as ./listener.
 type scanner struct {
@@ -27,7 +27,7 @@ type scanner struct {
 	problems   []error
 }
 
-// scan returns the sorted output lines of each kind. It skips nested modules, which .ci/run tests separately.
+// scan returns the sorted output lines of each kind. It skips nested modules, which .ci/full tests separately.
 func scan(tree fs.FS) (map[string][]string, error) {
 	s := &scanner{
 		positions: token.NewFileSet(), found: map[string][]string{}, pure: map[string]bool{}, tested: map[string]bool{}, concurrent: map[string]bool{},
@@ -74,13 +74,18 @@ func (s *scanner) file(tree fs.FS, name string) error {
 	if err != nil {
 		return err
 	}
-	pkg, isTest, planted := "./"+path.Dir(name), strings.HasSuffix(name, "_test.go"), false
-	if file.Doc != nil && slices.ContainsFunc(file.Doc.List, func(c *ast.Comment) bool { return c.Text == "//kvorum:pure" }) {
+	pkg, isTest := "./"+path.Dir(name), strings.HasSuffix(name, "_test.go")
+	if hasDirective(file.Doc, "//kvorum:pure") {
 		s.pure[pkg] = true
 	}
+	var tags []string
 	if isTest {
-		s.tested[pkg], planted = true, s.needsPlantedTag(file)
+		tags = s.buildTags(file)
+		s.tested[pkg] = true
 		s.concurrent[pkg] = s.concurrent[pkg] || usesGoroutines(file)
+	}
+	if slices.Contains(tags, "processes") {
+		s.add("processes", pkg)
 	}
 	for _, declaration := range file.Decls {
 		function, ok := declaration.(*ast.FuncDecl)
@@ -91,8 +96,10 @@ func (s *scanner) file(tree fs.FS, name string) error {
 			return isTest && function.Recv == nil && strings.HasPrefix(function.Name.Name, prefix)
 		}
 		switch {
-		case is("Test") && planted:
+		case is("Test") && slices.Contains(tags, "planted"):
 			s.add("planted", pkg+" "+function.Name.Name)
+		case is("Test") && hasDirective(function.Doc, "//kvorum:gate"):
+			s.add("gate", pkg+" "+function.Name.Name)
 		case is("Benchmark") && !isIntegration(pkg):
 			s.add("benchmark", pkg)
 		case is("Fuzz"):
@@ -103,8 +110,12 @@ func (s *scanner) file(tree fs.FS, name string) error {
 	return nil
 }
 
-// needsPlantedTag reports whether the file's build constraint names the planted tag, and rejects unknown tags.
-func (s *scanner) needsPlantedTag(file *ast.File) (planted bool) {
+func hasDirective(doc *ast.CommentGroup, directive string) bool {
+	return doc != nil && slices.ContainsFunc(doc.List, func(c *ast.Comment) bool { return c.Text == directive })
+}
+
+// buildTags returns the tags that the file's build constraint names, and rejects unknown tags.
+func (s *scanner) buildTags(file *ast.File) (tags []string) {
 	for _, group := range file.Comments {
 		for _, comment := range group.List {
 			if expression, err := constraint.Parse(comment.Text); err == nil {
@@ -112,13 +123,13 @@ func (s *scanner) needsPlantedTag(file *ast.File) (planted bool) {
 					if !slices.Contains(knownTags, tag) {
 						s.reject(comment, "the build tag "+tag+" can hide tests from CI; use package testtier")
 					}
-					planted = planted || tag == "planted"
+					tags = append(tags, tag)
 					return true
 				})
 			}
 		}
 	}
-	return planted
+	return tags
 }
 
 func usesGoroutines(file *ast.File) bool {
@@ -143,7 +154,7 @@ func (s *scanner) declarations(pkg string, function *ast.FuncDecl, isTest bool) 
 			switch name := types.ExprString(node); name {
 			case "testtier.Soak", "testtier.Sequential", "testtier.Manual":
 				if !isTest && name != "testtier.Manual" {
-					s.reject(node, ".ci/soak cannot find this test; call "+name+" from the test function itself")
+					s.reject(node, "the scripts in .ci cannot find this test; call "+name+" from the test function itself")
 				}
 				sameName := func(line string) bool { return strings.HasSuffix(line, " "+function.Name.Name) }
 				if name == "testtier.Soak" && slices.ContainsFunc(s.found["soak"], sameName) {

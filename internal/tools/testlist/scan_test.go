@@ -27,6 +27,7 @@ func TestScanFindsDeclarations(t *testing.T) {
 		"shell/a_test.go":           "package p; func TestA() { testtier.Sequential(t) }; func demo() { testtier.Manual(t, name) }",
 		"shell/testdata/a_test.go":  "not Go",
 		"integration/one/a_test.go": "package p; func TestLong() { testtier.Soak(t) }; func BenchmarkA()",
+		"integration/one/b_test.go": "//go:build processes\n\npackage p\n//kvorum:gate\nfunc TestShort()\nfunc TestOther()",
 		"module/go.mod":             "",
 		"module/a_test.go":          "package p; func FuzzA()",
 	} {
@@ -35,6 +36,7 @@ func TestScanFindsDeclarations(t *testing.T) {
 	want := map[string][]string{
 		"race": {"./shared", "./shell"}, "benchmark": {"./core"}, "fuzz": {"./core"}, "planted": {"./core TestBug"},
 		"soak": {"./integration/one TestLong"}, "sequential": {"./shell TestA"}, "manual": {"./shell demo"},
+		"processes": {"./integration/one"}, "gate": {"./integration/one TestShort"},
 	}
 	if got, err := scan(tree); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)

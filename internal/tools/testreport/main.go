@@ -3,7 +3,7 @@
 //
 // Usage:
 //
-//	go test -json -debug-actiongraph=GRAPH ./... | report -skips 'soak tier,manual test' -graph GRAPH -times FILE
+//	go test -json -debug-actiongraph=GRAPH ./... | testreport -skips 'soak tier,manual test' -graph GRAPH -times FILE
 //
 // With -times, it appends a line for each package to FILE, with the seconds spent compiling, linking and running its tests, and its import path.
 package main
