@@ -279,9 +279,8 @@ func TestAzureNeedsNoAWSKeys(t *testing.T) {
 	}
 }
 
-// `helm upgrade --reuse-values` from release 0.9.0 renders the chart without the defaults that were added since.
 func TestSafeStopsAreOnUnlessDisabled(t *testing.T) {
-	for values, want := range map[string]string{`{}`: "true", `safeStop: null`: "true", `safeStop: {enabled: false}`: "false"} {
+	for values, want := range map[string]string{`{}`: "true", `safeStop: {enabled: false}`: "false"} {
 		out, err := helm(t, values, "template", "kvorum", chart)
 		if err != nil || !strings.Contains(out, `enabled: "`+want) || !strings.Contains(out, "terminationGracePeriodSeconds: 86400") {
 			t.Errorf("%s: got %.300q (%v), want enabled=%s and the default grace period", values, out, err, want)

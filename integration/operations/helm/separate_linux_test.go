@@ -60,7 +60,7 @@ config: {log.retention.check.interval.ms: 500, log.initial.task.delay.ms: 0, rem
 		k.awaitRollout()
 		first.awaitHealth()
 	})
-	// The value is no longer needed, but a script that follows the manual of 0.9.0 still waits for its job.
+	// The value is no longer needed, but values.yaml documents it, so a script may wait for its job.
 	k.sh(upgrade + "--set controllers.replace=1")
 	k.sh("kubectl wait --for condition=complete --timeout 5m job/kvorum-replace-1")
 	k.sh(upgrade + "--set controllers.replace=null")

@@ -64,8 +64,3 @@ cache. The argument is (list ROOT COMPONENT).
 {{- fail (printf "%s.resources.limits.memory=%s is too small for a node: use the suffix Mi or Gi, because a plain number means bytes and m means thousandths of a byte" $pool $limit) }}
 {{- end }}
 {{- end }}
-
-{{/* The safeStop values, as JSON. An upgrade from release 0.9.0 with --reuse-values has no defaults for them. */}}
-{{- define "kvorum.safeStop" -}}
-{{ mergeOverwrite (dict "enabled" true "maxWaitSeconds" 86400) (.Values.safeStop | default dict) | toJson }}
-{{- end }}

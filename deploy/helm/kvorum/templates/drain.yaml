@@ -18,7 +18,6 @@ metadata:
   annotations: {{ $first }}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}-broker], verbs: [get]}
-  - {apiGroups: [""], resources: [pods], verbs: [list]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -52,7 +51,6 @@ spec:
             - --replicas={{ .Values.brokers.replicas }}
             - --selector=kvorum/layout={{ include "kvorum.layout" . }}
             - --max-wait={{ .Values.scaleDown.maxWait }}
-            - --safe-stop={{ (include "kvorum.safeStop" $ | fromJson).enabled }}
             {{- with .Values.scaleDown.throttle }}
             - --throttle={{ . }}
             {{- end }}

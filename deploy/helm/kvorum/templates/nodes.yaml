@@ -40,7 +40,7 @@ spec:
       {{- include "kvorum.podCommon" (list $ $pool) | nindent 6 }}
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: true
-      terminationGracePeriodSeconds: {{ int (include "kvorum.safeStop" $ | fromJson).maxWaitSeconds }}
+      terminationGracePeriodSeconds: {{ int $.Values.safeStop.maxWaitSeconds }}
       {{- with $pool.affinity }}
       affinity: {{ toJson . }}
       {{- end }}

@@ -6,7 +6,7 @@ kind: ConfigMap
 metadata:
   {{- include "kvorum.metadata" (list . "-stops") | nindent 2 }}
 data:
-  enabled: {{ quote (include "kvorum.safeStop" $ | fromJson).enabled }}
+  enabled: {{ quote $.Values.safeStop.enabled }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -64,7 +64,6 @@ type drainFlags struct {
 	api      api
 	selector map[string]string
 	throttle cli.ByteRate
-	safeStop bool
 }
 
 // drained describes a broker that a scale-down removes.
@@ -92,7 +91,8 @@ func drainCommand() *cobra.Command {
 	f.api.addFlag(cmd)
 	cmd.Flags().StringToStringVar(&f.selector, "selector", nil, "fail unless the StatefulSet selects these `LABELS`, as KEY=VALUE,...")
 	cmd.Flags().Var(&f.throttle, "throttle", "bytes per second per broker, such as 50MB (default: no limit)")
-	cmd.Flags().BoolVar(&f.safeStop, "safe-stop", false, "if the running pods do not wait for a safe stop, fail unless all nodes are in sync")
+	cmd.Flags().Bool("safe-stop", false, "no effect") // The chart of release 0.10.0 passes it.
+	cli.Must(cmd.Flags().MarkHidden("safe-stop"))
 	return cmd
 }
 
@@ -103,7 +103,6 @@ func (f *drainFlags) run(cmd *cobra.Command) error {
 	ctx, cancel := withMaxWait(cmd.Context(), f.maxWait)
 	defer cancel()
 	var leaving []int32
-	var unguarded bool
 	err := retry(ctx, cmd, func() error {
 		set, err := f.api.statefulSet(ctx, f.statefulSet)
 		switch {
@@ -112,16 +111,9 @@ func (f *drainFlags) run(cmd *cobra.Command) error {
 		case err != nil:
 			return err
 		}
-		if leaving, err = f.leaving(&set); err != nil || !f.safeStop {
-			return err
-		}
-		pods, err := f.api.pods(ctx, set.Spec.Selector.MatchLabels)
-		unguarded = slices.ContainsFunc(pods, func(p pod) bool { return p.running() && !p.stopsSafely() })
+		leaving, err = f.leaving(&set)
 		return err
 	})
-	if err == nil && unguarded {
-		err = awaitRedundancy(ctx, cmd, &f.brokers)
-	}
 	if err != nil {
 		return err
 	}

@@ -55,16 +55,10 @@ type (
 	}
 	pod struct {
 		Metadata objectMeta
-		Spec     struct{ Containers []container }
 		Status   struct {
 			PodIP             string
 			ContainerStatuses []containerStatus
 			Conditions        []podCondition
-		}
-	}
-	container struct {
-		Lifecycle struct {
-			PreStop struct{ Exec struct{ Command []string } }
 		}
 	}
 	containerStatus struct {
@@ -83,11 +77,6 @@ func (p *pod) ready() bool {
 // running reports whether the node's container runs.
 func (p *pod) running() bool {
 	return slices.ContainsFunc(p.Status.ContainerStatuses, func(c containerStatus) bool { return c.Name == "kvorum" && c.State.Running != nil })
-}
-
-// stopsSafely reports whether the pod has the preStop hook that waits until a stop is safe. The pods of release 0.9.0 do not.
-func (p *pod) stopsSafely() bool {
-	return slices.ContainsFunc(p.Spec.Containers, func(c container) bool { return slices.Contains(c.Lifecycle.PreStop.Exec.Command, stopName) })
 }
 
 // nodeID returns the ID of the node in a StatefulSet's pod, which is the pod's ordinal.

@@ -135,7 +135,7 @@ func (f *rolloutFlags) inspect(ctx context.Context, name string, list *stopList)
 		m, p := &found[i].Metadata, &pods[i]
 		*p = safestop.Pod{
 			Name: m.Name, UID: m.UID, Updated: m.Labels[revisionLabel] == set.Status.UpdateRevision, Terminating: m.deleted(),
-			Ready: found[i].ready(), Serving: found[i].ready(), Down: !found[i].running(), Guarded: list.enabled && found[i].stopsSafely(),
+			Ready: found[i].ready(), Serving: found[i].ready(), Down: !found[i].running(), Guarded: list.enabled,
 		}
 		id, err := nodeID(m.Name)
 		if p.Impaired = !p.Ready || err == nil && slices.Contains(awaited, id); p.Updated || p.Down {

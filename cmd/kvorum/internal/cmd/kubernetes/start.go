@@ -95,7 +95,7 @@ func (f *startFlags) recordQuorum(cmd *cobra.Command) error {
 	return f.api.recordQuorumFormed(cmd.Context(), f.identity)
 }
 
-// endMaintenance undoes `kvorum cluster maintenance start`, which is the preStop hook of the pods of release 0.9.0. It leaves the replica order of a
+// endMaintenance undoes `kvorum cluster maintenance start`, which an operator or a preStop hook may have run. It leaves the replica order of a
 // broker that is not in maintenance mode unchanged. Such a broker also needs no controller, so that it can become ready during their outage.
 func (f *startFlags) endMaintenance(ctx context.Context, c *admin.Cluster) (reordered int, err error) {
 	m, err := reassign.PlanMaintenance(ctx, c, f.node.id(), false)

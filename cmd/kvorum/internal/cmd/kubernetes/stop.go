@@ -21,7 +21,6 @@ import (
 )
 
 const (
-	stopName = "await-safe-stop"
 	// settleTime separates reading the stop list from checking the cluster. In this time, every running controller reports its progress, and the broker
 	// learns of a node that has stopped and left the list.
 	settleTime = 2 * time.Second
@@ -41,7 +40,7 @@ type stopFlags struct {
 func stopCommand() *cobra.Command {
 	var f stopFlags
 	cmd := &cobra.Command{
-		Use: stopName, Short: "Wait until the local node can stop without an outage", Args: cobra.NoArgs,
+		Use: "await-safe-stop", Short: "Wait until the local node can stop without an outage", Args: cobra.NoArgs,
 		Long: "Wait until stopping the local node neither makes a partition reject acks=all writes nor costs the\n" +
 			"quorum. This is the preStop hook of the chart's pods. Pods that terminate at the same time take\n" +
 			"turns, and record their state in the ConfigMap --stop-list.\n\n" +

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"kvorum/broker/kvorumtest"
 )
 
 const (
@@ -67,12 +65,11 @@ func TestStopListCountsOnlyPodsThatStillExist(t *testing.T) {
 	}
 }
 
-// podJSON describes a running pod whose preStop hook has the argument.
-func podJSON(name, revision, ready, hook string) string {
+// podJSON describes a running pod.
+func podJSON(name, revision, ready string) string {
 	return fmt.Sprintf(`{"metadata": {"name": %q, "uid": %[1]q, "labels": {%q: %q}},
-		"spec": {"containers": [{"lifecycle": {"preStop": {"exec": {"command": ["kvorum", %[5]q]}}}}]},
 		"status": {"podIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": %[4]q}], "containerStatuses": [{"name": "kvorum", "state": {"running": {}}}]}}`,
-		name, revisionLabel, revision, ready, hook)
+		name, revisionLabel, revision, ready)
 }
 
 func TestRolloutFindsTheBrokenOutdatedPods(t *testing.T) {
@@ -80,8 +77,8 @@ func TestRolloutFindsTheBrokenOutdatedPods(t *testing.T) {
 	nodes := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, serving) }))
 	defer nodes.Close()
 	pods := []string{
-		`{"metadata": {"name": "b-0", "uid": "pending"}}`, podJSON("b-1", "old", "True", stopName), podJSON("b-2", "old", "True", stopName),
-		podJSON("b-3", "old", "False", "maintenance"), podJSON("b-4", "new", "False", stopName),
+		`{"metadata": {"name": "b-0", "uid": "pending"}}`, podJSON("b-1", "old", "True"), podJSON("b-2", "old", "True"),
+		podJSON("b-4", "new", "False"),
 	}
 	ctx, flag := serveAPI(t, map[string]string{
 		setPath:                             `{"status": {"updateRevision": "new"}}`,
@@ -92,27 +89,5 @@ func TestRolloutFindsTheBrokenOutdatedPods(t *testing.T) {
 	flag += fmt.Sprint(" --health-port ", nodes.Listener.Addr().(*net.TCPAddr).Port)
 	if out, err := run(ctx, t, "finish-rollout --statefulsets b --stop-list stops --dry-run"+flag); err != nil || !strings.HasSuffix(out, "TURN\nb-0\nb-1\n") {
 		t.Errorf("got %q (%v), want the pod that is down and the pod that is awaited", out, err)
-	}
-}
-
-func TestUpgradeOfPodsThatDoNotWaitNeedsRedundancy(t *testing.T) {
-	t.Parallel()
-	cluster := kvorumtest.StartCluster(t, 2, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 1, Replicas: 2}))
-	drain := "drain --statefulset b --replicas 2 --safe-stop -b " + cluster.Bootstrap
-	withHook := func(hook string) map[string]string {
-		pods := podJSON("b-0", "old", "True", hook) + "," + podJSON("b-1", "new", "True", stopName)
-		return map[string]string{setPath: `{"spec": {"replicas": 2}}`, namespacePath + "/pods": `{"items": [` + pods + `]}`}
-	}
-	released, releasedFlag := serveAPI(t, withHook("maintenance"))
-	if _, err := run(released, t, drain+releasedFlag); err != nil {
-		t.Errorf("a healthy cluster: %v", err)
-	}
-	cluster.Stop(2)
-	if _, err := run(released, t, drain+releasedFlag+" --max-wait 1s"); err == nil || !strings.Contains(err.Error(), "safeStop.enabled=false") {
-		t.Errorf("got %v, want an error that names the override", err)
-	}
-	current, currentFlag := serveAPI(t, withHook(stopName))
-	if _, err := run(current, t, drain+currentFlag); err != nil {
-		t.Errorf("pods that wait by themselves: %v", err)
 	}
 }

@@ -21,7 +21,7 @@ const (
 	Outdated
 	// Failing is an error that may be brief, so the pod cannot rule out that another pod stops.
 	Failing
-	// Absent means that the list or the permission to use it does not exist, as after a rollback to release 0.9.0.
+	// Absent means that the list or the permission to use it does not exist.
 	Absent
 	// Revoked means that the API server rejects a token that has not expired, usually because the pod or its service account has been deleted.
 	Revoked
