@@ -22,7 +22,7 @@ const confirmRetry = 100 * time.Millisecond
 // confirmMetadata returns once this broker has applied all metadata that was committed before the call, or when ctx is done. The caller selects what to
 // delete before the call, and checks afterward that the selection still holds at the time in the result.
 //
-// Controllers that run Apache Kafka or an earlier release cannot confirm anything. The broker then trusts its image and its clock, as they expect.
+// Controllers that run Apache Kafka cannot confirm anything. The broker then trusts its image and its clock, as they expect.
 func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, error) {
 	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli()}
 	confirmation, err := b.requestConfirmation(ctx)
@@ -71,7 +71,7 @@ func (b *Broker) requestConfirmation(ctx context.Context) (protocol.MetadataConf
 	return protocol.ReadMetadataConfirmation(resp.(*protocol.DocumentResponse))
 }
 
-// onlyForeignControllers reports whether all registered controllers run Apache Kafka or a release before 0.9.0.
+// onlyForeignControllers reports whether all registered controllers run Apache Kafka.
 func onlyForeignControllers(im *image.Image) (foreign bool) {
 	for c := range im.Controllers() {
 		if image.HasFeature(c.Features, image.FeatureControllerState) {

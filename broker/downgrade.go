@@ -23,8 +23,6 @@ type releaseMarker struct {
 	// seen is the image that was examined last, and confirmed is true if the marks were allowed to be lowered then.
 	seen      *image.Image
 	confirmed bool
-	// deletedTiered is downgrade.Cluster.DeletedTiered at that time.
-	deletedTiered string
 	// required is the release with which the directories are marked, or nil while they may also have the mark of a later release.
 	required *release.Release
 }
@@ -53,11 +51,10 @@ func (m *releaseMarker) update() {
 	b := m.broker
 	confirmed := !b.replicas.Unconfirmed()
 	im := b.visible.Load()
-	deletedTiered := b.dirs.RetainedTieredTopic() // The logs are retained before the image without their topic is visible.
-	if im.MetadataVersion() == 0 || im == m.seen && confirmed == m.confirmed && deletedTiered == m.deletedTiered {
+	if im.MetadataVersion() == 0 || im == m.seen && confirmed == m.confirmed {
 		return
 	}
-	required, features := downgrade.Required(downgrade.Cluster{Image: im, Mirrors: &m.mirrors, DeletedTiered: deletedTiered})
+	required, features := downgrade.Required(downgrade.Cluster{Image: im, Mirrors: &m.mirrors})
 	if m.required == nil || required != *m.required {
 		if err := b.dirs.RequireRelease(required, markNote(required, features), confirmed); err != nil {
 			return // The log directory has reported the error.
@@ -69,7 +66,7 @@ func (m *releaseMarker) update() {
 			m.required = &required
 		}
 	}
-	m.seen, m.confirmed, m.deletedTiered = im, confirmed, deletedTiered
+	m.seen, m.confirmed = im, confirmed
 }
 
 // markNote returns the text for an operator who looks at a marked log directory.

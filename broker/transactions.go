@@ -22,22 +22,14 @@ func (b *Broker) newTransactions() *txn.Coordinator {
 	own := b.cfg.Node.Broker
 	return txn.New(txn.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
-		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, NoController: b.controllersUnreachable, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
-		Fenced: b.peerFenced, Clock: clock.System, Logger: b.logger.With("component", "transactions"),
+		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
+		Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
 
 func transactionWorld(r config.TransactionRules, im *image.Image) txncore.World {
 	return txncore.World{
 		Version: im.FeatureLevel(image.FeatureTransactionVersion), ExpirationMs: r.Expiration.Milliseconds(), ExpiryCheckMs: r.ExpiryCheck.Milliseconds(),
-	}
-}
-
-// newSupportCheck returns a check of whether all brokers support a group type. probe is a request of that type that names no group.
-func (b *Broker) newSupportCheck(what string, probe kmsg.Request) *batcher.FeatureProbe {
-	return &batcher.FeatureProbe{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Dial: b.toBrokers(), Feature: what, Request: probe, NoController: b.controllersUnreachable,
-		Fenced: b.peerFenced, Logger: b.logger.With("component", "groups"),
 	}
 }
 
@@ -64,12 +56,6 @@ func (b *Broker) toBrokersAs(purpose string) batcher.Dial {
 			return now != nil && now.Epoch == peer.Epoch
 		}}, nil
 	}
-}
-
-// peerFenced reports whether a broker is fenced or unregistered in the latest image.
-func (b *Broker) peerFenced(id kafka.BrokerID) bool {
-	peer := b.visible.Load().Broker(id)
-	return peer == nil || peer.Fenced
 }
 
 // registrationLink is a connection that is valid for one registration of a broker. If the broker returns on another machine, nothing resets the idle

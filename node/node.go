@@ -175,6 +175,7 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 	n.web.show(c, b) // before Ready, whose caller may query the HTTP listener immediately
 	n.topicWriter.follow(c, b)
 	group.Go(func() error { return n.watchPeers(after, c) })
+	group.Go(func() error { return n.checkControllerReleases(after, c) })
 	if c != nil {
 		group.Go(func() error { return c.run(after) })
 	}

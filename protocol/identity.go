@@ -19,7 +19,7 @@ func (f *Features) identify(req *kmsg.ApiVersionsRequest, resp *kmsg.ApiVersions
 	}
 }
 
-// IdentityIn returns the response to QueryIdentity. ok is false if the node runs Apache Kafka or an earlier release.
+// IdentityIn returns the response to QueryIdentity. ok is false if the node runs Apache Kafka.
 func IdentityIn(resp *kmsg.ApiVersionsResponse) (clusterID string, node kafka.NodeID, ok bool) {
 	value, _ := Tagged(&resp.UnknownTags, owntag.Identity)
 	if len(value) <= 4 {

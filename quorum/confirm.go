@@ -39,7 +39,7 @@ type clockReports struct {
 
 type clockReport struct {
 	received time.Time
-	// nowMs is valid if hasClock is true. Apache Kafka and earlier releases report no clock.
+	// nowMs is valid if hasClock is true. Apache Kafka reports no clock.
 	nowMs    int64
 	hasClock bool
 	skew     skew.Estimate

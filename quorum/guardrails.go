@@ -10,14 +10,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/internal/kafka"
 	"kvorum/internal/loglimit"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/quorum/controller"
 	"kvorum/quorum/core"
 )
 
@@ -101,27 +99,12 @@ func (g *guardrailState) collect(im *image.Image, out chan<- prometheus.Metric) 
 	}
 }
 
-// GuardrailProblems reports guardrails that are not enforced, or that would not be enforced after a controller failover. Safe for concurrent use.
-func (c *Controller) GuardrailProblems() []problem.Problem {
-	return guardrailProblems(c.State(), c.cfg.Core.Self, c.cfg.Core.Settings.VoterIDs)
-}
+// GuardrailProblems reports guardrails that are not enforced. Safe for concurrent use.
+func (c *Controller) GuardrailProblems() []problem.Problem { return guardrailProblems(c.State()) }
 
-// guardrailProblems returns the problems that controller self reports. voters is the voter set of a static quorum.
-func guardrailProblems(state *core.State, self kafka.NodeID, voters []kafka.NodeID) (all []problem.Problem) {
-	if !guardrail.Exist(state.Image) {
+func guardrailProblems(state *core.State) (all []problem.Problem) {
+	if !state.Active || !guardrail.Exist(state.Image) {
 		return nil
-	}
-	if !state.Active { // An active controller of an earlier release does not know that it ignores guardrails, so the standby controllers report it.
-		active := state.Image.Controller(state.Leader)
-		if active == nil || state.Leader == self || image.HasFeature(active.Features, image.FeatureControllerState) {
-			return nil
-		}
-		return []problem.Problem{{
-			Kind:    problem.GuardrailNotEnforced,
-			Summary: fmt.Sprintf("the active controller, %d, runs a release without guardrails", state.Leader),
-			Impact:  "no guardrail is enforced, including deletion protection",
-			Remedy:  "upgrade the controller, or stop it so that another controller becomes active",
-		}}
 	}
 	_, invalid := guardrail.Stored(state.Image)
 	for _, r := range invalid {
@@ -130,20 +113,6 @@ func guardrailProblems(state *core.State, self kafka.NodeID, voters []kafka.Node
 			Summary: fmt.Sprintf("guardrail %s cannot be decoded: %s", r.Name, r.Error),
 			Impact:  "the controller enforces only its deletion protection",
 			Remedy:  "run the release that wrote the guardrail on all controllers, or delete the guardrail and set it again",
-		})
-	}
-	if state.Voters != nil {
-		voters = make([]kafka.NodeID, len(state.Voters.Voters))
-		for i, v := range state.Voters.Voters {
-			voters[i] = v.VoterID
-		}
-	}
-	if err := controller.CheckVoterSupport(state.Image, self, voters, "rely on guardrails"); err != nil {
-		all = append(all, problem.Problem{
-			Kind: problem.GuardrailNotEnforced, Warning: true,
-			Summary: "a controller may not support guardrails",
-			Impact:  "guardrails are not enforced while that controller is active",
-			Remedy:  err.Message,
 		})
 	}
 	return all

@@ -49,7 +49,7 @@ func (d *membershipChanger) execute(ctx context.Context, step voters.Step) error
 	target := step.Controller
 	switch step.Action {
 	case voters.Begin:
-		return d.quorum.Begin(ctx, target.Node)
+		return d.quorum.Begin(ctx)
 	case voters.Promote:
 		return d.quorum.Promote(ctx, target.Node, target.Directory)
 	case voters.Remove:

@@ -15,7 +15,7 @@ const markTimeout = 10 * time.Second
 
 // MarkMaintenance keeps the balancer from starting moves until ClearMaintenance, and reports whether the broker now has a mark. The mark is stored in
 // every mode, because auto mode or a decommission can begin during the maintenance. It is not an error if the cluster needs no mark: it has no
-// balancer, a migration from ZooKeeper or an older voter already holds the balancer, or the broker is not registered.
+// balancer, a migration from ZooKeeper already holds the balancer, or the broker is not registered.
 func (c *Client) MarkMaintenance(ctx context.Context, broker int32) (marked bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()

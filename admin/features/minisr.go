@@ -17,7 +17,7 @@ import (
 )
 
 // prepareELR validates changes that enable ELR, and ensures that they preserve min.insync.replicas. The controller normally does that. The client takes
-// over if the controller cannot query the brokers, or if it runs Apache Kafka or release 0.9.0, which store their own value.
+// over if the controller cannot query the brokers, or if it runs Apache Kafka, which stores its own value.
 func prepareELR(ctx context.Context, c *conn.Cluster, changes []Change, dryRun bool) error {
 	keepsMinISR, rejection := send(ctx, c, changes, Raise, true)
 	if keepsMinISR || rejection != nil && !errors.Is(rejection, kerr.FeatureUpdateFailed) { // This code means that the controller could not choose the value.

@@ -26,8 +26,7 @@ type Status struct {
 	HighWatermark kafka.Offset      `json:"high_watermark"`
 	Voters        []Replica         `json:"voters"`
 	Observers     []Replica         `json:"observers"`
-	// Changed is true once controllers have been added or removed. Controllers of releases that do not support voter changes then fail to start. It is
-	// nil for Apache Kafka controllers and older releases.
+	// Changed is true once controllers have been added or removed. It is nil for Apache Kafka controllers.
 	Changed *bool `json:"changed,omitempty"`
 	// Registered lists the controllers that can be unregistered. kvorum controllers report it from metadata.version 4.4-IV2 on. See also Left.
 	Registered []kafka.NodeID `json:"registered,omitempty"`

@@ -224,19 +224,6 @@ func TestAbandonedItemDoesNotAffectItsBatch(t *testing.T) {
 	})
 }
 
-func TestProbeEndsWhenBrokerIsFenced(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		start, fenced := time.Now(), movesAfter(time.Millisecond)
-		p := FeatureProbe{Fenced: func(kafka.BrokerID) bool { return fenced() }, Dial: func(ctx context.Context, _ kafka.BrokerID) (Link, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}}
-		if ok := p.Supported(t.Context(), map[kafka.BrokerID]kafka.BrokerEpoch{1: 1}); !ok || time.Since(start) > moveCheckInterval {
-			t.Errorf("got %t after %v", ok, time.Since(start))
-		}
-	})
-}
-
 func TestCanceledItemIsNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFakeLink()

@@ -22,7 +22,7 @@ type Note struct {
 	Awaited Presence
 }
 
-// LegacyNote returns the note that stands for the log start offset of a leader that sends none. Apache Kafka and earlier releases cannot prove a deletion,
+// LegacyNote returns the note that stands for the log start offset of a leader that sends none. Apache Kafka cannot prove a deletion,
 // and their DeleteRecords must still work.
 func LegacyNote(start kafka.Offset, epoch kafka.LeaderEpoch) Note {
 	return Note{State: State{}.Request(Proof{start, epoch})}

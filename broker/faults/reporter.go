@@ -23,7 +23,7 @@ const (
 	unsupportedRetry = 10 * time.Second
 )
 
-// errUnsupported means that a controller runs Apache Kafka or an earlier release.
+// errUnsupported means that a controller runs Apache Kafka.
 var errUnsupported = errors.New("the controller does not support fault reports")
 
 // reporters sends fault reports to every controller independently. A broker whose disk is stalled may not learn which controller is active, and the

@@ -15,10 +15,6 @@ func (h *Handlers) alterShareGroupOffsets(ctx context.Context, c *call, req *kms
 	if res.ErrorCode, res.ErrorMessage = c.checkShareGroupAccess(kmsg.ACLOperationRead, req.GroupID); res.ErrorCode != 0 {
 		return res
 	}
-	if !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe) { // the request may create the group
-		res.ErrorCode, res.ErrorMessage = withMessage(errcode.CoordinatorNotAvailable)
-		return res
-	}
 	allowed := *req
 	allowed.Topics = []kmsg.AlterShareGroupOffsetsRequestTopic{}
 	var rejected []kmsg.AlterShareGroupOffsetsResponseTopic

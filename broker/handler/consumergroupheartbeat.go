@@ -15,13 +15,6 @@ func (c *call) servesConsumers() bool {
 	return c.cfg.Broker.Group.Consumers && c.image.FeatureLevel(image.FeatureGroupVersion) >= 1
 }
 
-// allBrokersSupport reports whether members may join a group that uses one of the newer protocols. All brokers must support the protocol, because any
-// of them may become the group's coordinator.
-func (c *call) allBrokersSupport(ctx context.Context, by FeatureProbe) bool {
-	defer c.beginWait()()
-	return by.Supported(ctx, c.unfencedBrokers())
-}
-
 // consumerGroupHeartbeat handles ConsumerGroupHeartbeat (key 68, versions 0 and 1; KafkaApis.handleConsumerGroupHeartbeat). v1 adds regular
 // expression subscriptions and client-generated member IDs.
 func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
@@ -31,8 +24,6 @@ func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kms
 		code = errcode.UnsupportedVersion
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		code = errcode.GroupAuthorizationFailed
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ConsumerGroupsProbe):
-		code = errcode.CoordinatorNotAvailable
 	}
 	for _, topic := range req.SubscribedTopicNames {
 		if code == errcode.None && !c.mayTopic(kmsg.ACLOperationDescribe, topic) {

@@ -86,9 +86,7 @@ func (c *call) findCoordinator(
 	name := kafka.OffsetsTopic
 	switch req.CoordinatorType {
 	case coordinatorTransaction:
-		if name = kafka.TransactionsTopic; !c.transactionsSupported(ctx) {
-			return none(errcode.CoordinatorNotAvailable)
-		}
+		name = kafka.TransactionsTopic
 	case coordinatorShare:
 		name = kafka.ShareStateTopic
 	}

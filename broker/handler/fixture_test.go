@@ -59,7 +59,6 @@ type fixture struct {
 	served      func(listener.Served) // set before the first request; may be nil
 
 	transactions transactions
-	everywhere   everywhere
 	shares       *share.Shares // nil in most tests
 }
 
@@ -99,8 +98,7 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 		},
 		Image:    w.image.Load,
 		Layers:   func() config.Layers { return config.Layers{} },
-		Replicas: w.replicas, LogDirs: w.dirs, Controllers: w, AutoCreate: w, Transactions: &w.transactions, ConsumerGroupsProbe: &w.everywhere,
-		StreamsGroupsProbe: &w.everywhere,
+		Replicas: w.replicas, LogDirs: w.dirs, Controllers: w, AutoCreate: w, Transactions: &w.transactions,
 	}
 	for _, f := range change {
 		f(&cfg)

@@ -63,11 +63,9 @@ type Config struct {
 	EndOffsets     EndOffsets
 	// Transactions is this broker's transaction coordinator. It also contacts the coordinators on other brokers.
 	Transactions Transactions
-	// These checks keep members from joining groups of the newer protocols until all brokers support them.
-	ConsumerGroupsProbe, StreamsGroupsProbe, ShareGroupsProbe FeatureProbe
-	Controllers                                               Controllers
-	AutoCreate                                                AutoCreate
-	ProducerIDs                                               ProducerIDs
+	Controllers  Controllers
+	AutoCreate   AutoCreate
+	ProducerIDs  ProducerIDs
 	// Shares holds the share-partitions that this broker leads. ShareSessions holds the sessions of the members that consume them.
 	Shares        *share.Shares
 	ShareSessions *share.Sessions
@@ -103,11 +101,6 @@ type Config struct {
 
 	Clock clock.Clock
 	Log   *slog.Logger
-}
-
-// FeatureProbe checks whether all of the given brokers support a feature that older releases lack. It is implemented by batcher.FeatureProbe.
-type FeatureProbe interface {
-	Supported(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
 }
 
 // Replicas provides access to this broker's partitions. It is implemented by replica.Partitions.

@@ -268,10 +268,6 @@ func TestFindCoordinator(t *testing.T) {
 		w.created[len(w.created)-1] != kafka.TransactionsTopic {
 		t.Errorf("%+v; created %q", res, w.created)
 	}
-	w.transactions.code = errcode.UnsupportedVersion
-	if res := send[*kmsg.FindCoordinatorResponse](w, 6, req); code(res.Coordinators[0].ErrorCode) != errcode.CoordinatorNotAvailable {
-		t.Errorf("with a broker that does not support transactions: %+v", res)
-	}
 	req.CoordinatorType = coordinatorShare
 	if res := send[*kmsg.FindCoordinatorResponse](w, 5, req); code(res.Coordinators[0].ErrorCode) != errcode.InvalidRequest {
 		t.Errorf("%+v", res)

@@ -16,8 +16,6 @@ import (
 	"kvorum/broker/share/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
-	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
 
@@ -69,7 +67,6 @@ func withIdleShares(t testing.TB, c *Config) {
 	})
 	t.Cleanup(shares.Close)
 	c.Shares, c.ShareSessions = shares, share.NewSessions(10)
-	c.ShareGroupsProbe = c.StreamsGroupsProbe
 	c.ShareGroups, c.ShareStates, c.ShareSummaries, c.EndOffsets = idleShares{}, idleShares{}, idleShares{}, idleShares{}
 }
 
@@ -111,37 +108,4 @@ func shareAccesses() (rows []access) {
 		{"", 0, &kmsg.DeleteShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "a"}, {Topic: "none"}}},
 			group("DELETE", topics("READ")...), errcode.GroupAuthorizationFailed},
 	})
-}
-
-// Share groups can be created, by a member or by an admin request, only when all brokers support them. Existing members are not affected.
-func TestShareGroupsWaitForOldBrokers(t *testing.T) {
-	w := newFixture(t, func(c *Config) { withIdleShares(t, c) })
-	w.publish(&record.FeatureLevelRecord{Name: image.FeatureShareVersion, FeatureLevel: 1})
-	heartbeat := func(epoch int32) func() int16 {
-		return func() int16 {
-			req := kmsg.NewPtrShareGroupHeartbeatRequest()
-			req.GroupID, req.MemberID, req.MemberEpoch = "g", "m", epoch
-			return send[*kmsg.ShareGroupHeartbeatResponse](w, 1, req).ErrorCode
-		}
-	}
-	alter := func() int16 {
-		return send[*kmsg.AlterShareGroupOffsetsResponse](w, 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: "g"}).ErrorCode
-	}
-	for _, c := range []struct {
-		what string
-		run  func() int16
-		want errcode.Code // with an old broker
-	}{
-		{"member joins", heartbeat(0), errcode.CoordinatorNotAvailable},
-		{"existing member sends a heartbeat", heartbeat(3), errcode.None},
-		{"member leaves", heartbeat(-1), errcode.None},
-		{"admin sets offsets", alter, errcode.CoordinatorNotAvailable},
-	} {
-		for _, old := range []bool{true, false} {
-			w.everywhere.old = old
-			if got := errcode.Code(c.run()); old && got != c.want || !old && got != errcode.None {
-				t.Errorf("%s, old broker %t: got %v", c.what, old, got)
-			}
-		}
-	}
 }

@@ -33,8 +33,6 @@ func (c *call) checkShareMember(ctx context.Context, req *kmsg.ShareGroupHeartbe
 		return errcode.GroupAuthorizationFailed.Err()
 	case req.MemberID == "" || len(utf16.Encode([]rune(req.MemberID))) > maxHeartbeatMemberIDLen:
 		return errcode.InvalidRequest.Err()
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.ShareGroupsProbe):
-		return errcode.CoordinatorNotAvailable.Err()
 	}
 	for _, topic := range req.SubscribedTopicNames {
 		if !c.mayTopic(kmsg.ACLOperationDescribe, topic) {

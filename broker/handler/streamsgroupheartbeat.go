@@ -49,8 +49,6 @@ func (c *call) checkStreams(ctx context.Context, req *kmsg.StreamsGroupHeartbeat
 		return errcode.UnsupportedVersion.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
 		return errcode.GroupAuthorizationFailed.Err()
-	case req.MemberEpoch == 0 && !c.allBrokersSupport(ctx, c.cfg.StreamsGroupsProbe):
-		return errcode.CoordinatorNotAvailable.Err()
 	case req.Topology != nil:
 		if err := c.checkTopics(streams.Topics(req.Topology)); err != nil {
 			return err

@@ -26,25 +26,6 @@ type Transactions interface {
 	Find(context.Context, txncore.Inquiry) []txncore.Finding
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
 	Resolve(context.Context, kafka.PartitionID, txncore.Resolve) errcode.Code
-	// SupportedByAll reports whether all of the given brokers support transactions.
-	SupportedByAll(context.Context, map[kafka.BrokerID]kafka.BrokerEpoch) bool
-}
-
-// unfencedBrokers returns the brokers that lead partitions or can become leaders at any time, with their epochs.
-func (c *call) unfencedBrokers() map[kafka.BrokerID]kafka.BrokerEpoch {
-	brokers := map[kafka.BrokerID]kafka.BrokerEpoch{}
-	for b := range c.image.Brokers() {
-		if !b.Fenced {
-			brokers[b.ID] = b.Epoch
-		}
-	}
-	return brokers
-}
-
-// transactionsSupported reports whether all unfenced brokers support transactions, so that producers may start to use them.
-func (c *call) transactionsSupported(ctx context.Context) bool {
-	defer c.beginWait()()
-	return c.cfg.Transactions.SupportedByAll(ctx, c.unfencedBrokers())
 }
 
 func (c *call) mayTransaction(operation kmsg.ACLOperation, id string) bool {

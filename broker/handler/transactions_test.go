@@ -67,10 +67,6 @@ func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txncore
 	return t.receive(q)
 }
 
-func (t *transactions) SupportedByAll(_ context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
-	return len(brokers) == 2 && t.code == errcode.None
-}
-
 func (t *transactions) Describe(_ context.Context, id string) kmsg.DescribeTransactionsResponseTransactionState {
 	return kmsg.DescribeTransactionsResponseTransactionState{
 		TransactionalID: id, ErrorCode: int16(t.receive(id)), Topics: []kmsg.DescribeTransactionsResponseTransactionStateTopic{{Topic: "a"}, {Topic: "b"}},

@@ -30,8 +30,8 @@ type assignment struct {
 	sinceMs           int64
 	paused            bool
 	attempt           int
-	// resetsProducers is mirror.Topic.ResetProducers, and sourceCompacts is true if the source topic is known to be compacted.
-	resetsProducers, sourceCompacts bool
+	// sourceCompacts is true if the source topic is known to be compacted.
+	sourceCompacts bool
 	// suspectUpTo is the end offset of the partition's mirror.Suspicion, or 0.
 	suspectUpTo kafka.Offset
 	// emptyMs is a time that precedes the fetches of all records in the log, or 0.
@@ -311,8 +311,7 @@ func (p *partition) seal() (*mirror.SealedPartition, error) {
 	if err := l.Producers().Check(); err != nil {
 		return nil, err
 	}
-	records, err := core.Seal(l, p.epoch, p.sinceMs, !p.resetsProducers)
-	if err == nil && len(records) > 0 {
+	if records := core.Seal(l, p.epoch, p.sinceMs); len(records) > 0 {
 		err = local.AppendMirrored(records, p.epoch, producer.Coordinator) // Like markers, these few bytes may use the disk's reserve.
 	}
 	if err == nil {
@@ -334,9 +333,5 @@ func (p *partition) seal() (*mirror.SealedPartition, error) {
 		return nil, err
 	}
 	stop.SourceEndOffset = p.progress.load().sourceEnd
-	report := &mirror.SealedPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, StopPoint: stop}
-	if p.resetsProducers {
-		report.ResetOffset = l.LogEnd()
-	}
-	return report, nil
+	return &mirror.SealedPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, StopPoint: stop, ResetOffset: l.LogEnd()}, nil
 }

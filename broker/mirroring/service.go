@@ -227,7 +227,7 @@ func (s *snapshot) assignment(topic *image.Topic, id kafka.PartitionID) assignme
 	a := assignment{
 		mirror: t.Mirror, name: kafka.TopicPartition{Topic: topic.Name, Partition: id}, topicID: topic.ID, sourceID: t.SourceID,
 		leader: kafka.NoLeader, phase: t.Phase, sinceMs: t.SinceMs, paused: s.Mirrors[t.Mirror].Paused || t.Paused, attempt: t.Attempt,
-		resetsProducers: t.ResetProducers, sourceCompacts: strings.Contains(t.Configs["cleanup.policy"], "compact"),
+		sourceCompacts: strings.Contains(t.Configs["cleanup.policy"], "compact"),
 	}
 	stored := s.partitions[statetable.Partition{Topic: topic.ID, Partition: id}]
 	if stored.Suspect != nil {

@@ -28,8 +28,7 @@ const (
 		"source's delete.retention.ms, or because the log was truncated"
 )
 
-var errSuspicionPending = errors.New("the partition may get other keys than the source, and waits until the active controller has recorded that; " +
-	"a controller of release 0.9.0 cannot, so complete the upgrade")
+var errSuspicionPending = errors.New("the partition may get other keys than the source, and waits until the active controller has recorded that")
 
 // requireSuspicion fails until the metadata has a suspicion that covers the offsets below end, and requests one up to wanted. The log must not change before
 // that, because the next leader could not tell what has happened.

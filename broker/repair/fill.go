@@ -250,7 +250,7 @@ func read(ctx context.Context, s Source, p *storage.Patch, at kafka.Offset, size
 	return reply, nil
 }
 
-// offerOf classifies a reply by its first batch. Apache Kafka and earlier releases send corrupt batches as they are.
+// offerOf classifies a reply by its first batch. Apache Kafka sends corrupt batches as they are.
 func offerOf(reply Reply, p *storage.Patch, at kafka.Offset) core.Offer {
 	if len(reply.Records) == 0 {
 		if reply.Answer == core.Intact && reply.Next <= at {

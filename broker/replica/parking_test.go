@@ -84,7 +84,7 @@ func (w *world) followsParking(t *testing.T) *source {
 
 func wantOffer(t *testing.T, req *kmsg.FetchRequest, want time.Duration) {
 	t.Helper()
-	if offer, ok := protocol.OfferedParking(req); !ok || offer.MaxWait != want {
+	if offer, ok := protocol.OfferedParking(req); ok != (want > 0) || offer.MaxWait != want {
 		t.Fatalf("the follower offers parking: %v, for %v, want an offer for %v", ok, offer.MaxWait, want)
 	}
 }

@@ -78,7 +78,6 @@ type Scrubber struct {
 
 // New loads the state of a scrubber.
 func New(cfg Config) *Scrubber {
-	// A test that downgrades cannot shorten the config itself, because 0.9.0 rejects it.
 	configuredMs := cfg.IntervalMs
 	cfg.IntervalMs = func() int64 { return aging.ScaleMs(configuredMs()) }
 	return &Scrubber{

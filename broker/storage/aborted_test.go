@@ -114,7 +114,6 @@ func TestTwoAbortsInOneAppend(t *testing.T) {
 	}
 }
 
-// Release 0.9.0 cannot read a remote segment whose transaction index has a last stable offset beyond its marker.
 func TestFollowerUploadsTheLeadersLastStableOffsets(t *testing.T) {
 	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/data/orders-3"))
 	abort := func(at kafka.Offset, id kafka.ProducerID) []byte {

@@ -140,7 +140,7 @@ func (s *segmentList) addRolled(old, active *segment) error {
 		s.bases = append(s.bases, old.base)
 	}
 	s.bases = append(s.bases, active.base)
-	if s.hasGap { // Release 0.9.0 would not find the gap in a file with several copies.
+	if s.hasGap { // If the manifest is lost, dropIfStale discards a file with several copies, and the gap with it.
 		return unlessExhausted(s.store())
 	}
 	s.appendCopy()

@@ -150,7 +150,7 @@ func TestSegmentListWithGapHasOneCopy(t *testing.T) {
 	must(t, l.MarkGap(3))
 	must(t, l.Roll(testNow))
 	if text, err := logfile.Read(l.dir.FS, l.dir.At(sidecar.SegmentList.Name)); !slices.Equal(text, l.list.encode()) {
-		t.Errorf("release 0.9.0 cannot read %q, %v", text, err)
+		t.Errorf("the file has %q (%v), want one copy", text, err)
 	}
 }
 

@@ -75,7 +75,7 @@ func TestHealthAnnouncesHealing(t *testing.T) {
 	}
 }
 
-// TestDecommissionFromClient rejects the balancer's requests as a controller does while another voter runs an earlier release.
+// TestDecommissionFromClient rejects the balancer's requests as a controller does during a migration from ZooKeeper.
 func TestDecommissionFromClient(t *testing.T) {
 	t.Parallel()
 	cluster, sh := startBalancerCluster(t, 3, 2)

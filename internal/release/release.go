@@ -5,6 +5,7 @@ package release
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -13,24 +14,26 @@ type Release int
 
 // The releases. When a release is published, it gets a constant before Current, and the features that it added in package downgrade move to that constant.
 const (
-	// First is commit 9c5ee7c, and Second is commit 9e5e26f. They have no version numbers.
-	First Release = iota
-	Second
-	V090
+	// Unsupported stands for 0.9.0 and earlier. Their data opens, but their nodes cannot run in a cluster with this release.
+	Unsupported Release = iota
 	V0100
 	// Current is this release.
 	Current
 )
 
+// Oldest is the oldest release that can run in a cluster with this one.
+const Oldest = Unsupported + 1
+
+// UpgradeAdvice tells the operator of an Unsupported node what to do.
+const UpgradeAdvice = "upgrade every node to 0.10.0 first, or stop all nodes and start them with this release"
+
 // names holds the name of each earlier release, followed by its other names.
 var names = [Current][]string{
-	First:  {"9c5ee7c"},
-	Second: {"9e5e26f"},
-	V090:   {"0.9.0", "v0.9.0", "741bd2d3"},
-	V0100:  {"0.10.0", "v0.10.0", "3a8b9129"},
+	Unsupported: {"0.9.0"},
+	V0100:       {"0.10.0", "v0.10.0", "3a8b9129"},
 }
 
-// String returns the version number or the commit of an earlier release.
+// String returns the version number of an earlier release.
 func (r Release) String() string {
 	if r >= Current {
 		return "a release after " + (Current - 1).String()
@@ -41,22 +44,20 @@ func (r Release) String() string {
 // MarshalText implements encoding.TextMarshaler.
 func (r Release) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
-// Earlier returns the names of the releases before this one, oldest first.
+// Earlier returns the names of the supported releases before this one, oldest first.
 func Earlier() (all []string) {
-	for r := range Current {
+	for r := Oldest; r < Current; r++ {
 		all = append(all, r.String())
 	}
 	return all
 }
 
-// Parse returns the earlier release with a name.
+// Parse returns the supported earlier release with a name.
 func Parse(name string) (Release, error) {
-	for r, known := range names {
-		for _, k := range known {
-			if k == name {
-				return Release(r), nil
-			}
+	for r := Oldest; r < Current; r++ {
+		if slices.Contains(names[r], name) {
+			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("%q is not an earlier release of kvorum: use one of %s", name, strings.Join(Earlier(), ", "))
+	return 0, fmt.Errorf("%q is not a release of kvorum that a cluster can be downgraded to: use %s", name, strings.Join(Earlier(), " or "))
 }

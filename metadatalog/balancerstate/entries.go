@@ -26,7 +26,7 @@ type Pause struct {
 type Maintenance struct {
 	Principal string `json:"principal,omitempty"`
 	SinceMs   int64  `json:"since_ms"`
-	// Inferred is true if the controller wrote the mark because an operator put the broker last in all of its replica lists.
+	// Inferred is true if a controller of release 0.10.0 or earlier wrote the mark because of the order of replicas.
 	Inferred bool `json:"inferred,omitempty"`
 }
 

@@ -1,8 +1,6 @@
 package downgrade
 
 import (
-	"slices"
-
 	"kvorum/internal/release"
 	"kvorum/metadatalog/image"
 )
@@ -37,38 +35,34 @@ func Check(c Cluster, to release.Release) []Obstacle {
 
 // Required returns the oldest release that may open a broker's log directories, and the features that require it.
 func Required(c Cluster) (release.Release, []Obstacle) {
-	for r := release.Current; r > release.First; r-- {
+	for r := release.Current; r > release.Oldest; r-- {
 		if found := obstacles(c, func(f *feature) bool { return f.since == r && f.refusal&byMark != 0 }); found != nil {
 			return r, found
 		}
 	}
-	return release.First, nil
+	return release.Oldest, nil
 }
 
 // Broker is what the controller knows about a broker that registers.
 type Broker struct {
-	// Software is the name that the broker sent in ApiVersions. Releases before 0.9.0 differ from Apache Kafka in nothing else.
+	// Software is the name that the broker sent in ApiVersions. The first releases of kvorum differ from Apache Kafka in nothing else.
 	Software string
 	Features []image.FeatureRange
 }
 
-// release returns the oldest release that registers like the broker, or false if the broker does not run kvorum. A row with byController needs a
-// release that registers with a feature of its own.
+// release returns the oldest release that registers like the broker, and whether the broker runs kvorum at all. A row with byController
+// needs a release that registers with a feature of its own.
 func (b Broker) release() (_ release.Release, kvorum bool) {
-	supportsDeadLetters := func(f image.FeatureRange) bool {
-		return f.Name == image.FeatureShareVersion && f.MaxSupportedVersion >= 2
-	}
-	switch {
-	case image.HasFeature(b.Features, image.FeatureProducerReset):
+	if image.HasFeature(b.Features, image.FeatureProducerReset) {
 		return release.V0100, true
-	case image.HasFeature(b.Features, image.FeatureMirror):
-		return release.V090, true
-	case b.Software != "kvorum":
-		return release.First, false
-	case slices.ContainsFunc(b.Features, supportsDeadLetters):
-		return release.Second, true
 	}
-	return release.First, true
+	return release.Unsupported, b.Software == "kvorum"
+}
+
+// Unsupported reports whether the broker runs a release of kvorum that cannot be in a cluster with this one.
+func (b Broker) Unsupported() bool {
+	runs, kvorum := b.release()
+	return kvorum && runs == release.Unsupported
 }
 
 // Excludes returns the features because of which a broker must not register.

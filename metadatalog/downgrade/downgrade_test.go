@@ -1,7 +1,6 @@
 package downgrade
 
 import (
-	"slices"
 	"testing"
 
 	"kvorum/internal/kafka"
@@ -9,53 +8,56 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
-	"kvorum/metadatalog/retentionhold"
 	"kvorum/protocol/mirror"
 )
 
-func TestFeaturesInUse(t *testing.T) {
+var brokers = map[string]Broker{
+	"kafka":   {Software: "apache-kafka-java", Features: image.SupportedFeatures()},
+	"9e5e26f": {Software: "kvorum", Features: image.SupportedFeatures()},
+	"0.9.0":   {Software: "kvorum", Features: append(image.SupportedFeatures(), image.FeatureRange{Name: image.FeatureMirror})},
+	"current": {Software: "kvorum", Features: image.BrokerFeatures()},
+}
+
+func TestOnlyKvorumBrokersBeforeTheOldestReleaseAreUnsupported(t *testing.T) {
+	for name, b := range brokers {
+		if want := name == "9e5e26f" || name == "0.9.0"; b.Unsupported() != want {
+			t.Errorf("%s: unsupported is %t, want %t", name, !want, want)
+		}
+	}
+}
+
+func TestMirrorTopicExcludesApacheKafkaUntilItIsPromoted(t *testing.T) {
 	id := kafka.TopicID{1, 1}
-	brokers := map[string]Broker{
-		"kafka":   {Software: "apache-kafka-java", Features: image.SupportedFeatures()},
-		"9c5ee7c": {Software: "kvorum", Features: []image.FeatureRange{{Name: image.FeatureShareVersion, MaxSupportedVersion: 1}}},
-		"9e5e26f": {Software: "kvorum", Features: image.SupportedFeatures()},
-		"current": {Software: "kvorum", Features: image.BrokerFeatures()},
-	}
-	tiered := &record.ConfigRecord{ResourceType: int8(image.ResourceTopic), ResourceName: "orders", Name: "remote.storage.enable", Value: new("true")}
-	transactions := &record.TopicRecord{Name: kafka.TransactionsTopic, TopicID: kafka.TopicID{2}}
-	mirrored := func(phase mirror.Phase) record.Record {
-		return mirrorstate.Topics.Put(id, mirror.Topic{Mirror: "m", Phase: phase}).Record
-	}
-	for name, c := range map[string]struct {
-		record       record.Record
-		safe, marked release.Release
-		rejected     []string
-	}{
-		"nothing":           {record: &record.NoOpRecord{}},
-		"a tiered topic":    {record: tiered, safe: release.V090, marked: release.V090, rejected: []string{"9c5ee7c", "9e5e26f"}},
-		"a mirror topic":    {record: mirrored(mirror.Mirroring), safe: release.V090, marked: release.V090, rejected: []string{"9c5ee7c", "9e5e26f", "kafka"}},
-		"a promoted mirror": {record: mirrored(mirror.Promoted)},
-		"a retention hold":  {record: retentionhold.Place(id, "orders", retentionhold.QuorumRecovery).Record, safe: release.V0100, marked: release.V0100},
-		"transactions":      {record: transactions, safe: release.Second, rejected: []string{"9c5ee7c"}},
-		"a feature level":   {record: &record.FeatureLevelRecord{Name: image.FeatureShareVersion, FeatureLevel: 2}, safe: release.Second},
-	} {
-		im, err := image.Fold(image.Empty(), 0, 1, 0, []record.Message{{Record: &record.TopicRecord{Name: "orders", TopicID: id}}, {Record: c.record}})
+	for phase, excluded := range map[mirror.Phase]bool{mirror.Mirroring: true, mirror.Promoted: false} {
+		im, err := image.Fold(image.Empty(), 0, 1, 0, []record.Message{
+			{Record: &record.TopicRecord{Name: "orders", TopicID: id}}, mirrorstate.Topics.Put(id, mirror.Topic{Mirror: "m", Phase: phase}),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		cluster := Cluster{Image: im}
-		for to := range release.Current + 1 {
-			if found := Check(cluster, to); (found == nil) != (to >= c.safe) {
-				t.Errorf("%s: a downgrade to %s has the obstacles %+v", name, to, found)
-			}
+		if found := Excludes(cluster, brokers["kafka"]); (found != nil) != excluded {
+			t.Errorf("%s: Apache Kafka is excluded by %+v", phase, found)
 		}
-		if got, _ := Required(cluster); got != c.marked {
-			t.Errorf("%s: the log directories require %s, want %s", name, got, c.marked)
+		if required, _ := Required(cluster); required != release.Oldest || Check(cluster, release.Oldest) != nil || Excludes(cluster, brokers["current"]) != nil {
+			t.Errorf("%s: a supported release is refused", phase)
 		}
-		for software, b := range brokers {
-			if found := Excludes(cluster, b); (found != nil) != slices.Contains(c.rejected, software) {
-				t.Errorf("%s: a broker of %s is excluded by %+v", name, software, found)
-			}
+	}
+}
+
+func TestNewFeatureRefusesEarlierReleasesWhileItIsInUse(t *testing.T) {
+	table := features
+	t.Cleanup(func() { features = table })
+	for use, want := range map[string]release.Release{"": release.Oldest, "a topic uses it": release.Current} {
+		features = []feature{{name: "new", since: release.Current, refusal: byMark | byController, inUse: func(Cluster) string { return use }}}
+		if required, _ := Required(Cluster{}); required != want {
+			t.Errorf("%q: the log directories require %s, want %s", use, required, want)
+		}
+		if (Check(Cluster{}, release.Oldest) == nil) != (use == "") || Check(Cluster{}, release.Current) != nil {
+			t.Errorf("%q: a downgrade has the obstacles %+v", use, Check(Cluster{}, release.Oldest))
+		}
+		if (Excludes(Cluster{}, Broker{Features: image.BrokerFeatures()}) == nil) != (use == "") || Excludes(Cluster{}, brokers["kafka"]) != nil {
+			t.Errorf("%q: the controller must reject only kvorum's brokers, and only while the feature is in use", use)
 		}
 	}
 }
@@ -66,15 +68,5 @@ func TestEveryRefusalCanBeEnforced(t *testing.T) {
 		if f.refusal&byController != 0 && current < f.since {
 			t.Errorf("%s: the controller would reject this release; add a feature to its registration, and to Broker.release", f.name)
 		}
-		if f.refusal&byMark != 0 && f.since < release.V090 {
-			t.Errorf("%s: every mark also stops %s", f.name, f.since)
-		}
-	}
-}
-
-func TestRestorableTieredTopicPreventsADowngrade(t *testing.T) {
-	cluster := Cluster{Image: image.Empty(), DeletedTiered: "orders"}
-	if required, _ := Required(cluster); required != release.V090 || Check(cluster, release.Second) == nil || Check(cluster, release.V090) != nil {
-		t.Errorf("the log directories require %s, and the obstacles are %+v", required, Check(cluster, release.Second))
 	}
 }

@@ -14,7 +14,7 @@ const (
 	// userPlaceholder stands for the name of the principal in an allowed name.
 	userPlaceholder = "{user}"
 	// maxInstructions limits a compiled regular expression further, because the controller matches every allowed name against each new topic. It
-	// cannot be raised: a controller of release 0.9.0 would not enforce a rule that exceeds it.
+	// cannot be raised: a controller of release 0.10.0 would not enforce a rule that exceeds it.
 	maxInstructions = 1000
 )
 

@@ -30,14 +30,14 @@ func (b *Broker) SupportsFastFailover() bool {
 }
 
 // FeatureControllerState appears only in the registration of a kvorum controller and is never finalized. It indicates that the controller runs the
-// balancer and enforces guardrails when it is active. It is not among SupportedFeatures, so ApiVersions and UpdateFeatures do not know it.
+// balancer and enforces guardrails when it is active, which release 0.10.0 requires of every voter. ApiVersions and UpdateFeatures do not know it.
 const FeatureControllerState = "kvorum.controller.state.version"
 
 // FeatureMirror appears only in the registration of a kvorum broker or controller and is never finalized. It indicates that the node supports mirrors.
 const FeatureMirror = "kvorum.mirror.version"
 
 // FeatureProducerReset appears only in the registration of a kvorum broker or controller and is never finalized. It indicates that the node supports
-// kafka.ProducerReset, and so that its release is later than 0.9.0.
+// kafka.ProducerReset, and so that its release is 0.10.0 or later.
 const FeatureProducerReset = "kvorum.producer.reset.version"
 
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is

@@ -116,7 +116,7 @@ type ResourceType int8
 // The resource types that the log stores.
 const (
 	// ResourceController holds the state of kvorum's controller features, such as the balancer and guardrails. It has the number of Kafka's UNKNOWN type,
-	// so Apache Kafka brokers and earlier releases replay its records without acting on them, and no config API can read or change it.
+	// so Apache Kafka brokers replay its records without acting on them, and no config API can read or change it.
 	ResourceController    ResourceType = 0
 	ResourceTopic         ResourceType = 2
 	ResourceBroker        ResourceType = 4

@@ -275,8 +275,6 @@ func (d *decision) storeInstructions(resumed map[string]*image.Topic, c mirror.C
 			entry.AcceptGapAt = &p.Offset
 		case p.LeaderEpoch != nil && entry.Truncate != nil && *p.LeaderEpoch < entry.Truncate.LeaderEpoch:
 			continue // The partition has been truncated since the operator saw the divergence.
-		case p.Recopy && !d.Controller.SupportsResets():
-			return needsUpgrade("copy a partition again")
 		case p.Recopy && isTiered(d.Image, topic.Name):
 			return invalid("Cannot copy partition %s-%d again, because records in tiered storage cannot be set aside. Fail the topic over and delete it, "+
 				"and the mirror then creates it again.", p.Topic, p.Partition)
@@ -314,13 +312,12 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 		}
 		topics = append(topics, member{topic, entry})
 	}
-	resets := d.Controller.SupportsResets()
 	for _, t := range topics {
 		if t.entry.Phase == mirror.Mirroring {
 			if !failover && hasSuspect(d.Image, t.Topic) {
 				return invalid("Cannot promote topic %s, because it may have other keys than its source: %s.", t.Name, mirror.StateSuspect.Remedy(d.name, t.Name))
 			}
-			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused, t.entry.ResetProducers = mirror.Sealing, d.NowMs, failover, false, resets
+			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused, t.entry.ResetProducers = mirror.Sealing, d.NowMs, failover, false, true
 			d.add(Topics.Put(t.ID, t.entry))
 		}
 	}

@@ -23,8 +23,6 @@ type Controller interface {
 	IsInternal(topic string) bool
 	// CheckSupport returns an error unless every node supports mirrors. action completes the sentence "Cannot ...".
 	CheckSupport(action string) *errcode.Error
-	// SupportsResets reports whether every node supports producer resets.
-	SupportsResets() bool
 }
 
 // Input is what a decision reads in addition to its request.

@@ -18,9 +18,6 @@ func TopicSelector(m mirror.Mirror) func(name string) bool {
 
 // join adopts topics for a reversal. It reopens a mirror that has ended, because a replacement would lose the stop points of the mirror's other topics.
 func (d *decision) join(m mirror.Mirror, c mirror.Change) *errcode.Error {
-	if !d.Controller.SupportsResets() {
-		return needsUpgrade("reverse single topics")
-	}
 	if m.Only = distinct(c.Topics); m.Ended {
 		m.Ended, m.Paused = false, m.Unstarted
 	}
@@ -35,9 +32,4 @@ func (d *decision) join(m mirror.Mirror, c mirror.Change) *errcode.Error {
 		}
 	}
 	return nil
-}
-
-// needsUpgrade rejects an action whose stored fields a node of release 0.9.0 would ignore or drop.
-func needsUpgrade(action string) *errcode.Error {
-	return invalid("Cannot %s, because a broker or a controller runs release 0.9.0. Upgrade all nodes first.", action)
 }

@@ -26,22 +26,3 @@ func ResetOf(im *image.Image, topic kafka.TopicID, id kafka.PartitionID) (reset 
 func EverMirrored(im *image.Image, topic kafka.TopicID, id kafka.PartitionID) bool {
 	return Topics.Has(im, topic) || Resets.Has(im, statetable.Partition{Topic: topic, Partition: id})
 }
-
-// TopicWithReset returns the name of a topic that has a producer reset or is about to get one, or the ID of such a topic that has been deleted. It
-// returns "" if there is none.
-func (s State) TopicWithReset(im *image.Image) string {
-	for _, e := range s.topics.Entries {
-		if topic := im.Topic(e.Key); topic != nil && e.Value.Phase == mirror.Sealing && e.Value.ResetProducers {
-			return topic.Name
-		}
-	}
-	stored := im.Config(Resets.Resource())
-	if stored == nil || stored.Len() == 0 {
-		return ""
-	}
-	key, _ := statetable.ParsePartition(stored.Keys()[0]) // An invalid key still counts as a reset.
-	if topic := im.Topic(key.Topic); topic != nil {
-		return topic.Name
-	}
-	return key.Topic.String()
-}

@@ -27,7 +27,7 @@ const (
 	entryReserve = 256
 	maxNameBytes = 64
 	maxAddresses = 100
-	// patternLimit is the limit of release 0.9.0, whose brokers must be able to compile a stored pattern.
+	// patternLimit is the limit of release 0.10.0, whose brokers must be able to compile a stored pattern.
 	patternLimit regex.Limit = 50_000
 	// maxClusterIDBytes allows for the IDs of other implementations.
 	maxClusterIDBytes = 255

@@ -1,5 +1,5 @@
 // Package statetable stores kvorum's own state in the metadata log, as tables of JSON entries. A table is a config resource of the controller, and an
-// entry is one of its configs. Apache Kafka brokers and earlier kvorum releases ignore such records, and no config API can read or change them.
+// entry is one of its configs. Apache Kafka brokers ignore such records, and no config API can read or change them.
 //
 //kvorum:pure
 package statetable

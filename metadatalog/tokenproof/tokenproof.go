@@ -51,7 +51,7 @@ func (p Proof) Respond(resp *kmsg.DescribeConfigsResponse, secret []byte) {
 // Result is the outcome of the check on one node.
 type Result uint8
 
-// The results. Brokers, Apache Kafka and release 0.9.0 ignore a proof.
+// The results. Brokers and Apache Kafka ignore a proof.
 const (
 	NotCompared Result = iota
 	Same

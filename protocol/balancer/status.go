@@ -107,7 +107,7 @@ const (
 	HoldMigration       HoldKind = "migration"        // a migration from ZooKeeper is not finalized
 	HoldQuorum          HoldKind = "quorum"           // the quorum is changing or recovering, or this controller has just become active or loaded a snapshot
 	HoldUncleanRecovery HoldKind = "unclean-recovery" // a partition is being recovered after it lost all in-sync replicas
-	HoldUpgrade         HoldKind = "upgrade"          // a voter runs a release without the balancer
+	HoldUpgrade         HoldKind = "upgrade"          // only up to release 0.10.0: the release of a voter is too old or unknown
 	HoldLoads           HoldKind = "loads"            // a broker has just stopped reporting its load
 	HoldBackOff         HoldKind = "back-off"         // replicas have fallen out of sync since the moves began
 	HoldInvalidState    HoldKind = "invalid-state"    // the balancer's entries in the metadata cannot be decoded
@@ -258,7 +258,7 @@ type Decommission struct {
 // Maintenance is a broker in maintenance.
 type Maintenance struct {
 	Broker int32 `json:"broker"`
-	// Inferred is true if an operator put the broker last in all of its replica lists without a mark, which is how earlier releases start maintenance.
+	// Inferred is true if a controller of release 0.10.0 or earlier inferred the maintenance from the order of replicas.
 	Inferred  bool   `json:"inferred,omitempty"`
 	Principal string `json:"principal,omitempty"`
 	SinceMs   int64  `json:"since_ms,omitempty"`

@@ -12,10 +12,10 @@ const barrierSequence = 0x6b76726d // "kvrm"
 // fillerTag is the tag of a filler.
 const fillerTag = -1
 
-// AppendBarrier appends a producer barrier to dst: an empty batch that makes a replica forget the producers without an open transaction. It takes the place
-// of a kafka.ProducerReset in a cluster that still has nodes of release 0.9.0.
+// AppendBarrier appends a producer barrier to dst: an empty batch that makes a replica forget the producers without an open transaction. No broker writes
+// one, but stored logs have them in place of a kafka.ProducerReset, and tests need to build such logs.
 //
-// tag is stored as the base timestamp, so that a leader can recognize its own barrier. The batch has no maximum timestamp, and so does not affect
+// tag is stored as the base timestamp, which tells the barrier from a mirrored one. The batch has no maximum timestamp, and so does not affect
 // retention or timestamp lookups.
 func AppendBarrier(dst []byte, at kafka.Offset, epoch kafka.LeaderEpoch, tag int64) []byte {
 	return appendTagged(dst, at, at+1, epoch, tag)

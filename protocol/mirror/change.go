@@ -114,7 +114,7 @@ type SealedPartition struct {
 	// LeaderEpoch is the reporting leader's epoch. The controller ignores a report from an earlier epoch.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch"`
 	StopPoint
-	// ResetOffset is the log end offset if the partition needs a producer reset, and otherwise 0. A controller of release 0.9.0 rejects the field.
+	// ResetOffset is the log end offset if the partition needs a producer reset, and otherwise 0.
 	ResetOffset kafka.Offset `json:"reset_offset,omitempty"`
 }
 

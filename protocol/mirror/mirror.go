@@ -87,8 +87,8 @@ type Topic struct {
 	// Failover is true if sealing was requested without waiting for the source.
 	Failover bool `json:"failover,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
-	// ResetProducers is true if the partitions are sealed with a kafka.ProducerReset. Otherwise some node ran release 0.9.0 when the sealing began, and each
-	// leader appends a producer barrier.
+	// ResetProducers is set when the sealing begins. Without it, a leader of release 0.10.0 appends a producer barrier instead of requesting a
+	// kafka.ProducerReset.
 	ResetProducers bool `json:"reset_producers,omitempty"`
 	// Round increases with each Join of the topic in either cluster. Like Mirror.ReversalOf, it shows which cluster has mirrored the topic last.
 	Round int `json:"round,omitempty"`

@@ -89,17 +89,10 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 		if im.Broker(id) == nil {
 			return nil, errcode.New(errcode.BrokerIDNotRegistered, "Broker %d is not registered.", id)
 		}
-		// An older controller that became active during the maintenance could not remove the mark. The upgrade holds the balancer anyway.
-		if err := controller.CheckVoterSupport(im, in.Settings.NodeID, in.Settings.VoterIDs, "set a maintenance mark"); err != nil {
-			return nil, err
-		}
 		if m, marked := balancerstate.Maintenances.Get(im, id); !marked || m.Inferred {
 			return []record.Message{balancerstate.Maintenances.Put(id, balancerstate.Maintenance{Principal: principal, SinceMs: in.WallMs()})}, nil
 		}
 	case api.EndMaintenance:
-		if result.Changed = b.operator.inferred[id] != 0; !c.ValidateOnly {
-			b.forgetInferredMaintenance(id)
-		}
 		if balancerstate.Maintenances.Has(im, id) {
 			return []record.Message{balancerstate.Maintenances.Delete(id)}, nil
 		}

@@ -78,7 +78,8 @@ type epochState struct {
 	evaluation *evaluation
 	plan       plan
 	schedule   schedule
-	operator   operatorActions
+	// departures holds the balancer's own completed moves, which it does not reverse.
+	departures pinList
 
 	// loads holds the directories and latencies of the latest report.
 	loads load.Snapshot
@@ -108,7 +109,7 @@ func (b *Balancer) Observe(nowMs int64, im *image.Image) bool {
 func (b *Balancer) Activate(nowMs int64) {
 	b.epochState = epochState{
 		activatedMs: nowMs, advancedMs: nowMs, due: true,
-		progress: map[statetable.Partition]progress{}, cancelingMs: map[statetable.Partition]int64{}, operator: newOperatorActions(),
+		progress: map[statetable.Partition]progress{}, cancelingMs: map[statetable.Partition]int64{},
 	}
 }
 
@@ -128,7 +129,6 @@ func (b *Balancer) Step(nowMs int64, im *image.Image, c Conditions) *Task {
 	b.readImage()
 	b.assess()
 	b.endMoves()
-	b.recordInferredMaintenance()
 	b.finishDecommissions()
 	b.dropObsoleteMaintenance()
 	b.assess()

@@ -66,9 +66,6 @@ func (b *Balancer) startDecommission(in controller.Input, id kafka.BrokerID, c *
 	if broker == nil && c.replicas == 0 {
 		return nil, errcode.New(errcode.BrokerIDNotRegistered, "Broker %d is not registered and has no replicas.", id)
 	}
-	if err := controller.CheckVoterSupport(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "decommission a broker"); err != nil {
-		return nil, err
-	}
 	remaining := 0
 	for other := range in.Image.Brokers() {
 		if other.ID != id && !b.stored.isDraining(other.ID) && !b.isLost(other.ID) {
@@ -137,7 +134,7 @@ func (b *Balancer) finishDecommissions() {
 			if b.in.Image.Broker(id) != nil && b.mayWrite() {
 				b.write(string(balance.Drain), kmsg.BrokerRegistration, []record.Message{balancerstate.Decommissions.Delete(id)})
 			}
-		case b.evaluationIsCurrent() && b.isEmpty(id) && !b.stored.paused() && b.assessment.cluster.unsupported == "" && b.mayWrite():
+		case b.evaluationIsCurrent() && b.isEmpty(id) && !b.stored.paused() && b.mayWrite():
 			b.unregister(id, e.Value)
 		}
 	}

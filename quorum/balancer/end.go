@@ -190,7 +190,7 @@ func (b *Balancer) recordEnd(m move, e ending) {
 		b.advancedMs = b.in.NowMs
 		if copies(&v) {
 			b.history.recordDeparture(b.in.NowMs, v.Removed())
-			b.operator.departures.add(pin{partitions: []statetable.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
+			b.departures.add(pin{partitions: []statetable.Partition{m.Key}, atMs: b.in.NowMs, brokers: v.Removed()}, b.settings.pinMs())
 		}
 		b.logMove("balancer: move completed", m)
 	case api.OutcomeCanceled:

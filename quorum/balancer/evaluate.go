@@ -50,8 +50,6 @@ type evaluation struct {
 	reassigning []statetable.Partition
 	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a canceled move.
 	heldBack map[kafka.BrokerID]int
-	// putLast is the set of brokers whose place in the replica lists looks like the result of starting maintenance.
-	putLast  map[kafka.BrokerID]bool
 	warnings []string
 	// incomplete is true if an active broker did not report its load.
 	incomplete bool
@@ -74,7 +72,6 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}, failed: map[kafka.BrokerID]int{}}
 	cluster := balance.Cluster{Partitions: t.modelPartitions(loads, e)}
 	e.brokers = t.describeBrokers(cluster.Partitions, loads)
-	e.putLast = putLast(cluster.Partitions)
 	e.replicas = make(map[kafka.BrokerID]int, len(e.brokers))
 	drainOnly := !p.settings.auto() && len(t.stored.draining) > 0
 	for _, b := range e.brokers {

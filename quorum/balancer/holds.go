@@ -11,7 +11,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	api "kvorum/protocol/balancer"
-	"kvorum/quorum/controller"
 )
 
 // assessment is the balancer's judgment of the brokers, and its reasons not to start moves. The maps and the slice are replaced, never modified.
@@ -33,8 +32,6 @@ type assessment struct {
 type clusterConditions struct {
 	Conditions
 	migrating bool
-	// unsupported explains which voter lacks the balancer. It is empty if none does.
-	unsupported string
 }
 
 // stateOf returns the state of a broker. A broker that is not registered is lost.
@@ -53,9 +50,6 @@ func (b *Balancer) isLost(id kafka.BrokerID) bool {
 func (b *Balancer) assess() {
 	before, now := b.assessment, b.in.NowMs
 	cluster := clusterConditions{Conditions: b.conditions, migrating: b.in.Migrating()}
-	if err := controller.CheckVoterSupport(b.in.Image, b.in.Settings.NodeID, b.in.Settings.VoterIDs, "start moves"); err != nil {
-		cluster.unsupported = err.Message
-	}
 	if before.current && cluster == before.cluster && (before.expiresMs == 0 || now < before.expiresMs) {
 		return
 	}
@@ -127,9 +121,6 @@ func (b *Balancer) holdForCluster() {
 	c := b.assessment.cluster
 	if c.migrating {
 		b.hold(api.Hold{Kind: api.HoldMigration}, "the migration from ZooKeeper is not finalized")
-	}
-	if c.unsupported != "" {
-		b.hold(api.Hold{Kind: api.HoldUpgrade}, "%s", c.unsupported)
 	}
 	if c.QuorumChanging {
 		b.hold(api.Hold{Kind: api.HoldQuorum}, "the voters of the controller quorum are changing")

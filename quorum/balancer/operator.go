@@ -9,7 +9,6 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
-	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/statetable"
 )
@@ -19,21 +18,6 @@ const (
 	maxPins             = 10_000
 	maxPinnedPartitions = 1_000_000
 )
-
-// operatorActions holds the recent changes that the balancer must not undo.
-type operatorActions struct {
-	// departures holds the balancer's own completed moves, which it does not reverse either.
-	departures pinList
-	// movedLast and movedFirst are the brokers that an operator has moved to the end or to the front of a replica list, and that the balancer has yet to
-	// examine for maintenance. A value of movedFirst is true if the request did what ending the broker's maintenance does.
-	movedLast, movedFirst map[kafka.BrokerID]bool
-	// inferred holds the start times of inferred maintenance that is not stored, because the balancer writes nothing unless it acts.
-	inferred map[kafka.BrokerID]int64
-}
-
-func newOperatorActions() operatorActions {
-	return operatorActions{movedLast: map[kafka.BrokerID]bool{}, movedFirst: map[kafka.BrokerID]bool{}, inferred: map[kafka.BrokerID]int64{}}
-}
 
 // pin restricts the planning of partitions for a while. It is immutable.
 type pin struct {
@@ -69,18 +53,16 @@ func (l *pinList) since(ms int64) []pin {
 	return nil
 }
 
-// ClientChanged informs the balancer of the records that a client's request has applied to the image before. The caller must then call Step.
-func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Image, records []record.Message) {
+// ClientChanged informs the balancer of the records that a client's request has applied. The caller must then call Step.
+func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, records []record.Message) {
 	b.in.NowMs = nowMs
 	var reassigned []statetable.Partition
-	var changes []*record.PartitionChangeRecord
 	replan := false
 	for _, m := range records {
 		switch r := m.Record.(type) {
 		case *record.PartitionChangeRecord:
 			if request == kmsg.AlterPartitionAssignments {
 				reassigned = append(reassigned, statetable.Partition{Topic: r.TopicID, Partition: r.PartitionID})
-				changes = append(changes, r)
 			}
 		case *record.PartitionRecord: // a restored topic can have replicas on a broker that is being decommissioned
 			replan = replan || slices.ContainsFunc(r.Replicas, b.stored.isDraining)
@@ -90,7 +72,6 @@ func (b *Balancer) ClientChanged(nowMs int64, request kmsg.Key, before *image.Im
 		}
 	}
 	if len(reassigned) > 0 {
-		b.noteReordering(before, changes)
 		b.pins.add(pin{partitions: reassigned, atMs: nowMs}, b.settings.pinMs())
 	}
 	if replan || len(reassigned) > 0 {

@@ -70,7 +70,7 @@ func (b *Balancer) nextTask() *Task {
 		t.planning = &planning{
 			generation: b.generation, settings: b.settings, states: b.assessment.states, deadlines: b.assessment.deadlines, impaired: b.impairedBrokers(),
 			deleting: b.history.leftSince(b.in.NowMs - deletionMs), pinsUnknown: b.in.NowMs < b.pinsUnknownUntilMs(),
-			pins: b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.operator.departures.since(b.in.NowMs - b.settings.pinMs()),
+			pins: b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}
 	} else {
 		for _, m := range b.stored.moves.Entries {
@@ -120,7 +120,6 @@ func (b *Balancer) acceptEvaluation(e *evaluation) {
 	s.evaluateAtMs = earliest(s.evaluateAtMs, b.in.NowMs+b.settings.IntervalMs)
 	b.pins.add(pin{partitions: e.reassigning, atMs: b.in.NowMs}, b.settings.pinMs())
 	if b.evaluationIsCurrent() {
-		b.inferMaintenance(e)
 		b.startSoon()
 	}
 }

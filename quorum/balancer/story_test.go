@@ -36,7 +36,7 @@ import (
 //	no-contact BROKER...          the brokers send no heartbeats, but stay unfenced, until "contact BROKER..."
 //	standby-lags BOOL             the standby replays the log only at the failover; with "no-authors BOOL", the log has no author records
 //	slow BOOL                     withhold or deliver the results of tasks; likewise "recovering BOOL" and "apache BOOL"
-//	migration STATE, voter ID     set the ZooKeeper migration state; add a voter that has not registered
+//	migration STATE               set the ZooKeeper migration state
 //	status, partitions, configs   print the status, the partitions, or the throttles and the balancer's entries
 //	writes, authors               print the number or the authors of the balancer's writes since the last such command
 //	findings                      print the findings of the status
@@ -203,8 +203,6 @@ func (w *world) environmentCommand(name string, args []string) {
 		w.conditions.Recovering = args[0] == "true"
 	case "migration":
 		w.fold([]record.Message{{Record: &record.ZkMigrationStateRecord{ZkMigrationState: int8(w.number(args[0]))}}})
-	case "voter":
-		w.in.Settings.VoterIDs = append(w.in.Settings.VoterIDs, kafka.NodeID(w.number(args[0])))
 	default:
 		w.t.Fatalf("unknown command %s", name)
 	}

@@ -164,9 +164,8 @@ func (w *world) restartStandby() {
 
 // apply applies the decision for a request, and steps the balancer.
 func (w *world) apply(request kmsg.Key, d controller.Decision) {
-	before := w.in.Image
 	w.fold(d.Records)
-	w.active.ClientChanged(w.in.NowMs, request, before, d.Records)
+	w.active.ClientChanged(w.in.NowMs, request, d.Records)
 	w.step()
 }
 

@@ -186,8 +186,6 @@ func checkConfigWrite(in Input, r image.Resource, key string, value *string) *er
 	case value != nil && len(*value) > maxConfigValue:
 		return errcode.New(errcode.InvalidConfig,
 			"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", maxConfigValue)
-	case r.Type == image.ResourceTopic && value != nil && (key == config.BalancerExclude || key == config.BalancerLeaderRacks):
-		return checkBalancerConfig(in, key)
 	case broker && key == cordonedDirKey:
 		return checkCordoned(in, r, value)
 	case !broker || key != minISRKey || !in.Image.ELREnabled():
@@ -196,15 +194,6 @@ func checkConfigWrite(in Input, r image.Resource, key string, value *string) *er
 		return errcode.New(errcode.InvalidConfig, "Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 	case value == nil:
 		return errcode.New(errcode.InvalidConfig, "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
-	}
-	return nil
-}
-
-// checkBalancerConfig rejects a topic config of the balancer while a controller that does not know it can still take over. Such a controller would reject
-// every other config change to the topic.
-func checkBalancerConfig(in Input, key string) *errcode.Error {
-	if err := CheckVoterSupport(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "set "+key); err != nil {
-		return errcode.New(errcode.InvalidConfig, "%s", err.Message)
 	}
 	return nil
 }

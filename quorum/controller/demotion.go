@@ -39,7 +39,7 @@ func AvoidFaults(in Input) Decision {
 	pass := newPartitionPass(in)
 	pass.singleVisit = true
 	for ref, part := range partitionsOf(in.Image, kafka.NoLeader) {
-		// A leader that runs Apache Kafka or an earlier release would keep waiting for a follower that the controller has removed.
+		// A leader that runs Apache Kafka would keep waiting for a follower that the controller has removed.
 		if pass.needsFailover(part) && in.Image.Broker(part.Leader).SupportsFastFailover() {
 			pass.avoidFaults(ref, part)
 		}

@@ -32,11 +32,6 @@ func alterGuardrails(in Input, req *protocol.DocumentRequest) (Decision, *errcod
 		return Decision{}, errcode.New(errcode.InvalidRequest,
 			"Cannot change guardrails during a ZooKeeper migration, because ZooKeeper cannot store them. Finalize the migration first.")
 	}
-	if change.Delete == "" { // A deletion must remain possible after a controller was downgraded.
-		if err := CheckVoterSupport(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "change guardrails"); err != nil {
-			return Decision{}, err
-		}
-	}
 	records, err := change.Records(in.Image)
 	if err != nil || change.ValidateOnly {
 		return Decision{}, err

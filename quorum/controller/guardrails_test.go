@@ -335,11 +335,6 @@ func TestAlterGuardrailsErrors(t *testing.T) {
 	d, res := AlterGuardrails(g.in, g.document(protocol.KeyAlterGuardrails, "", guardrail.Change{Delete: "r0"})) // would not be audited
 	g.fails(g.done(d, res.ErrorCode, res.ErrorMessage), errcode.InvalidRequest, "must match its subject")
 
-	g.in.Settings.VoterIDs = []kafka.NodeID{1, 2}
-	g.fold(message(&record.RegisterControllerRecord{ControllerID: 2, Features: image.SupportedFeatures()}))
-	g.fails(g.rule("r0", text), errcode.UnsupportedVersion, "Upgrade all controllers")
-	g.accepts(g.alter(guardrail.Change{Delete: "r0"}))
-
 	g.fold(message(&record.ZkMigrationStateRecord{ZkMigrationState: image.ZkMigration}))
 	g.fails(g.rule("r0", text), errcode.InvalidRequest, "Finalize the migration")
 }

@@ -47,6 +47,10 @@ func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.Brok
 		resp.ErrorCode = int16(err.Code)
 		return Decision{}, resp
 	}
+	if unsupportedRelease(in, b.Features) { // The broker has kept running while the controllers were upgraded.
+		resp.ErrorCode = int16(errcode.UnsupportedVersion)
+		return Decision{}, resp
+	}
 	if max(len(req.OfflineLogDirs), len(req.CordonedLogDirs)) > maxRegistrationItems {
 		resp.ErrorCode = int16(errcode.InvalidRequest)
 		return Decision{}, resp

@@ -152,17 +152,5 @@ func (m *mirrorTopics) CheckSupport(action string) *errcode.Error {
 				"and would accept writes to a mirror topic. Upgrade or unregister the broker first.", action, b.ID)
 		}
 	}
-	return checkVoterFeature(m.in.Image, m.in.Settings.NodeID, m.in.Settings.VoterIDs, action, image.FeatureMirror, "mirrors")
-}
-
-// SupportsResets implements mirrorstate.Controller.
-func (m *mirrorTopics) SupportsResets() bool { return supportsResets(m.in) }
-
-func supportsResets(in Input) bool {
-	for b := range in.Image.Brokers() {
-		if !image.HasFeature(b.Features, image.FeatureProducerReset) {
-			return false
-		}
-	}
-	return checkVoterFeature(in.Image, in.Settings.NodeID, in.Settings.VoterIDs, "reset producers", image.FeatureProducerReset, "producer resets") == nil
+	return checkVoterSupport(m.in, image.FeatureProducerReset, action)
 }

@@ -222,9 +222,9 @@ func TestMirrorsRequireSupportFromAllNodes(t *testing.T) {
 
 	m.in.Settings.VoterIDs = []kafka.NodeID{1, 2}
 	m.fold(message(&record.RegisterControllerRecord{ControllerID: 2, Features: []image.FeatureRange{{Name: image.FeatureControllerState}}}))
-	m.fails(m.change(mirrorCreation("new")), errcode.UnsupportedVersion, "controller 2 runs a release without mirrors")
+	m.fails(m.change(mirrorCreation("new")), errcode.UnsupportedVersion, "controller 2 runs an earlier release")
 	m.promote("a") // A mirror can always be ended.
-	m.fold(message(&record.RegisterControllerRecord{ControllerID: 2, Features: []image.FeatureRange{{Name: image.FeatureMirror}}}))
+	m.fold(message(&record.RegisterControllerRecord{ControllerID: 2, Features: []image.FeatureRange{{Name: image.FeatureProducerReset}}}))
 	m.accepts(m.change(mirrorCreation("new")))
 
 	m.in.Settings.ZooKeeperMigration = true

@@ -196,7 +196,7 @@ func TestBrokerWithoutMirrorsCannotRegisterWhileATopicIsMirrored(t *testing.T) {
 	register(errcode.None)
 	m.follow(sourceTopic("a", 1))
 	register(errcode.UnsupportedVersion)
-	register(errcode.None, kmsg.BrokerRegistrationRequestFeature{Name: "kvorum.mirror.version", MaxSupportedVersion: 1})
+	register(errcode.None, kmsg.BrokerRegistrationRequestFeature{Name: "kvorum.producer.reset.version", MaxSupportedVersion: 1})
 	m.accepts(m.do(mirror.Promote))
 	register(errcode.UnsupportedVersion)
 	m.promote("a")

@@ -94,6 +94,9 @@ func checkRegistration(in Input, req *kmsg.BrokerRegistrationRequest, existing *
 	if err := checkDirectories(in.Image, req); err != nil {
 		return err
 	}
+	if RegistersUnsupportedRelease(in, req) {
+		return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker runs an unsupported release.")
+	}
 	if f := FeatureThatExcludes(in, req); f != nil {
 		return errcode.New(errcode.UnsupportedVersion, "Unable to register because the broker does not support %s, and %s.", f.Feature, f.InUse)
 	}

@@ -154,15 +154,19 @@ func authorizeRestore(c Caller, t *protocol.RestoredTopic) *errcode.Error {
 	return nil
 }
 
-// checkRestoredResets applies the conditions of a promotion, because a producer reset outlives the topic and rules out a downgrade.
+// checkRestoredResets applies the conditions of a promotion, because a producer reset outlives the topic, and Apache Kafka ignores it.
 func checkRestoredResets(in Input, t *protocol.RestoredTopic) *errcode.Error {
-	switch {
-	case !slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }):
-	case !in.Caller.MayAlterCluster():
+	if !slices.ContainsFunc(t.Partitions, func(p protocol.RestoredPartition) bool { return p.ResetOffset > 0 }) {
+		return nil
+	}
+	if !in.Caller.MayAlterCluster() {
 		return errcode.New(errcode.ClusterAuthorizationFailed, "Adopting a former mirror topic requires ALTER on the cluster.")
-	case !supportsResets(in):
-		return errcode.New(errcode.InvalidRequest, "Adopting a former mirror topic requires that all voters and brokers have registered with a kvorum "+
-			"release later than 0.9.0. Upgrade and start the other nodes, or remove them.")
+	}
+	for b := range in.Image.Brokers() {
+		if !image.HasFeature(b.Features, image.FeatureProducerReset) {
+			return errcode.New(errcode.InvalidRequest, "Cannot adopt a former mirror topic: broker %d runs Apache Kafka, or has not started since an upgrade. "+
+				"Start the broker with this release, or unregister it.", b.ID)
+		}
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func TestRestoreTopic(t *testing.T) {
 	c.fold(message(&record.RemoveTopicRecord{TopicID: original.ID}))
 	wantRejected("name in use", "Topic 'other' already exists", func(r *protocol.RestoredTopic) { r.Name = "other" })
 	wantRejected("no replica holds the records", "no replica that holds its records", func(r *protocol.RestoredTopic) { r.Partitions[1].ISR = nil })
-	wantRejected("brokers would ignore the reset", "later than 0.9.0", func(r *protocol.RestoredTopic) { r.Partitions[0].ResetOffset = 1 })
+	wantRejected("brokers would ignore the reset", "runs Apache Kafka", func(r *protocol.RestoredTopic) { r.Partitions[0].ResetOffset = 1 })
 	wantRejected("unregistered broker", "not registered", func(r *protocol.RestoredTopic) { r.Partitions[0].Replicas = []kafka.BrokerID{99, 1, 2} })
 	wantRejected("ISR member is not a replica", "is not a replica", func(r *protocol.RestoredTopic) { r.Partitions[0].ISR = []kafka.BrokerID{99} })
 	wantRejected("added broker is not a replica", "is not a replica", func(r *protocol.RestoredTopic) { r.Partitions[0].Adding = []kafka.BrokerID{99} })

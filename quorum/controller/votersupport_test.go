@@ -20,17 +20,18 @@ func TestVoterSupportNeedsEveryOtherVoterToRegisterWithTheFeature(t *testing.T) 
 		{"single voter without registrations", image.MV36IV2, []kafka.NodeID{1}, ""},
 		{"several voters without registrations", image.MV36IV2, []kafka.NodeID{1, 2}, "Upgrade metadata.version"},
 		{"upgraded voters and an older observer", image.MV39IV0, []kafka.NodeID{1, 2}, ""},
-		{"older voter", image.MV39IV0, []kafka.NodeID{1, 2, 3}, "controller 3 runs a release without"},
+		{"older voter", image.MV39IV0, []kafka.NodeID{1, 2, 3}, "controller 3 runs an earlier release"},
 		{"unregistered voter", image.MV39IV0, []kafka.NodeID{1, 2, 4}, "controller 4 has not registered"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, tc.level)
 			if tc.level >= image.MV37IV0 {
-				upgraded := append(image.SupportedFeatures(), image.FeatureRange{Name: image.FeatureControllerState, MaxSupportedVersion: 1})
+				upgraded := append(image.SupportedFeatures(), image.FeatureRange{Name: image.FeatureProducerReset, MaxSupportedVersion: 1})
 				c.fold(message(&record.RegisterControllerRecord{ControllerID: 2, Features: upgraded}),
 					message(&record.RegisterControllerRecord{ControllerID: 3, Features: image.SupportedFeatures()}))
 			}
-			err := CheckVoterSupport(c.im, 1, tc.voters, "set a guardrail")
+			c.in.Settings.NodeID, c.in.Settings.VoterIDs = 1, tc.voters
+			err := checkVoterSupport(c.in, image.FeatureProducerReset, "create a mirror")
 			if (err == nil) != (tc.want == "") || err != nil && (err.Code != errcode.UnsupportedVersion || !strings.Contains(err.Message, tc.want)) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}

@@ -254,9 +254,9 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 			"%v no longer exists: the controller has rejoined as an observer with directory %s", r.target, now))
 		return
 	}
-	may, except := q.MayRemove, r.target
+	may := q.MayRemove
 	if r.add {
-		may, except = q.MayAdd, voters.Controller{Node: kafka.NoNode}
+		may = q.MayAdd
 	}
 	switch err := may(r.target); {
 	case err != nil && (err.Code != errcode.RequestTimedOut || c.now >= r.rejectAtMs):
@@ -265,7 +265,7 @@ func (c *Core) advanceVoterRequest(r *voterRequest, q *voters.Quorum) {
 		r.lastProblem = err.Message
 	case x.step != nil: // a step of an earlier change is in flight
 	case !x.enabled:
-		c.startStep(voters.Step{Action: voters.Begin, Controller: except})
+		c.startStep(voters.Step{Action: voters.Begin, Controller: r.target})
 	case !r.add && q.First(r.target).Action != voters.Nothing:
 		c.startStep(q.First(r.target))
 	default:

@@ -114,7 +114,7 @@ func TestVoterIsAddedAndRemoved(t *testing.T) {
 	l.wantPending(7) // controller 4 has not caught up
 	l.fetchAtEnd(4)
 	l.raft(true, []kafka.NodeID{1, 2, 3}, 4)
-	l.completeStep(voters.Begin, kafka.NoNode)
+	l.completeStep(voters.Begin, 4)
 	if got := l.voterIDs(); !slices.Equal(got, []kafka.NodeID{1, 2, 3, 4}) {
 		t.Fatalf("got voter set %v", got)
 	}
@@ -295,7 +295,7 @@ func TestVoterRequestsThatFail(t *testing.T) {
 	l.send(4, addVoter(4))
 	l.step(QuorumChanged{Problem: "controller 3 is not responding"})
 	if code, text := l.replyTo(4); code != errcode.PolicyViolation || !strings.Contains(text, "controller 3") {
-		t.Errorf("quorum with an old release: %s %s", code, text)
+		t.Errorf("failure to enable quorum changes: %s %s", code, text)
 	}
 	if len(l.written) != 1 {
 		t.Errorf("%d voter sets were written", len(l.written))

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"iter"
 	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/internal/release"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -98,7 +100,7 @@ var deciders = map[int16]decider{
 	kmsg.AlterPartition.Int16():             bind(controller.AlterPartition),
 	kmsg.AssignReplicasToDirs.Int16():       bind(controller.AssignReplicasToDirs),
 	kmsg.AllocateProducerIDs.Int16():        bind(controller.AllocateProducerIDs),
-	kmsg.ControllerRegistration.Int16():     allowPreMigration(bind(controller.RegisterController)),
+	kmsg.ControllerRegistration.Int16():     {preMigration: true, decide: bind(controller.RegisterController).decide, after: afterControllerRegistration},
 	kmsg.BrokerRegistration.Int16():         {preMigration: true, decide: bind(controller.RegisterBroker).decide, after: afterRegistration},
 	kmsg.BrokerHeartbeat.Int16():            {preMigration: true, decide: bind(controller.Heartbeat).decide, after: afterHeartbeat},
 }
@@ -201,7 +203,7 @@ func (c *Core) decideRequest(ev Request, d decider) {
 		return
 	}
 	if d.visible {
-		c.balancer.ClientChanged(c.now, kmsg.Key(ev.Body.Key()), in.Image, decision.Records)
+		c.balancer.ClientChanged(c.now, kmsg.Key(ev.Body.Key()), decision.Records)
 	}
 	c.out.Violations = append(c.out.Violations, decision.Violations...)
 	if d.after != nil {
@@ -237,6 +239,19 @@ func (c *Core) applyFailure(ev Request, err error) *errcode.Error {
 	return errcode.New(code, "%s", text)
 }
 
+const rejectedOldBroker = "rejected a broker that runs kvorum 0.9.0 or earlier; " + release.UpgradeAdvice
+
+// afterControllerRegistration reports a controller of an unsupported release. A rejection would not keep it from voting, and would hide its release.
+func afterControllerRegistration(c *Core, ev Request, r kmsg.Response) {
+	req := ev.Body.(*kmsg.ControllerRegistrationRequest)
+	supported := slices.ContainsFunc(req.Features, func(f kmsg.ControllerRegistrationRequestFeature) bool { return f.Name == image.FeatureProducerReset })
+	if !supported && r.(*kmsg.ControllerRegistrationResponse).ErrorCode == 0 {
+		c.out.Notes = append(c.out.Notes, Note{
+			Error: true, Text: "a controller runs kvorum 0.9.0 or earlier; " + release.UpgradeAdvice, Attrs: []any{"controller", req.ControllerID},
+		})
+	}
+}
+
 // afterRegistration starts the broker's session, or logs the reason for a rejection that the response cannot explain.
 func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 	req, resp := ev.Body.(*kmsg.BrokerRegistrationRequest), r.(*kmsg.BrokerRegistrationResponse)
@@ -245,7 +260,9 @@ func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 			"rejected the registration of a decommissioned broker; stop the broker, or cancel its decommission")
 	}
 	if errcode.Code(resp.ErrorCode) == errcode.UnsupportedVersion {
-		if f := controller.FeatureThatExcludes(c.input(ev.Caller), req); f != nil {
+		if controller.RegistersUnsupportedRelease(c.input(ev.Caller), req) {
+			c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller, rejectedOldBroker)
+		} else if f := controller.FeatureThatExcludes(c.input(ev.Caller), req); f != nil {
 			c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller,
 				"rejected the registration of a broker that does not support "+f.Feature+"; upgrade the broker", "in_use", f.InUse)
 		}
@@ -259,6 +276,9 @@ func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 // afterHeartbeat extends the broker's session and records its metadata offset.
 func afterHeartbeat(c *Core, ev Request, r kmsg.Response) {
 	req, resp := ev.Body.(*kmsg.BrokerHeartbeatRequest), r.(*kmsg.BrokerHeartbeatResponse)
+	if errcode.Code(resp.ErrorCode) == errcode.UnsupportedVersion {
+		c.logRejectedBroker(kafka.BrokerID(req.BrokerID), ev.Caller, rejectedOldBroker)
+	}
 	if resp.ErrorCode != 0 {
 		return
 	}

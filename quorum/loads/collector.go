@@ -1,5 +1,5 @@
 // Package loads collects the disk usage, traffic and latency of all brokers for the balancer. The active controller's shell runs it outside the
-// controller loop. kvorum brokers serve DescribeLoad. Apache Kafka brokers and older releases report only sizes, through DescribeLogDirs.
+// controller loop. kvorum brokers serve DescribeLoad. Apache Kafka brokers report only sizes, through DescribeLogDirs.
 package loads
 
 import (

@@ -10,7 +10,6 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/quorum/raft/internal/membership"
-	"kvorum/quorum/raft/internal/transport"
 	"kvorum/quorum/raft/rules"
 )
 
@@ -34,8 +33,8 @@ type Quorum interface {
 	Observers() []Member
 	// Changes reports whether dynamic reconfiguration has been enabled. If so, the voter set in the log contains each controller's Raft address.
 	Changes() bool
-	// Begin enables dynamic reconfiguration. All running controllers must respond, other than except, which is about to be removed.
-	Begin(ctx context.Context, except kafka.NodeID) error
+	// Begin enables dynamic reconfiguration.
+	Begin(ctx context.Context) error
 	// Promote makes an observer a voter.
 	Promote(ctx context.Context, node kafka.NodeID, directory kafka.DirectoryID) error
 	// Remove permanently removes a member from the quorum.
@@ -155,23 +154,10 @@ func (h *Host) SetAddresses(addresses map[kafka.NodeID]string) { h.addresses.Set
 // SetBrokerNodes implements Quorum.
 func (h *Host) SetBrokerNodes(nodes map[kafka.NodeID]bool) { h.transport.SetBrokerNodes(nodes) }
 
-// Begin implements Quorum. It detects older binaries because they do not respond to the observe request. An unreachable controller does not block the
-// change, because it may be permanently lost. If it returns with an older binary, it reports that it needs a newer one and stops.
-func (h *Host) Begin(ctx context.Context, except kafka.NodeID) error {
+// Begin implements Quorum.
+func (h *Host) Begin(ctx context.Context) error {
 	if h.Changes() {
 		return nil
-	}
-	for _, m := range *h.members.Load() {
-		if m == h.self || m.NodeID == except {
-			continue
-		}
-		if _, err := h.requestObserve(ctx, m.NodeID, h.self); err != nil && !transport.IsDialError(err) {
-			return fmt.Errorf("controller %d did not respond: before the first quorum change, all running controllers must be on a release that supports quorum "+
-				"changes: %w", m.NodeID, err)
-		}
-	}
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("check the other controllers: %w", err) // the last checks may have been interrupted
 	}
 	done := make(chan error, 1)
 	h.propose(rules.Command{Kind: rules.RaiseLevel, Level: rules.ChangingQuorum}, func(_ Outcome, err error) { done <- err })

@@ -3,9 +3,6 @@ package raft
 import (
 	"context"
 	"fmt"
-	"net"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -90,7 +87,7 @@ func grown(t *testing.T) (c *testCluster, leader *testNode, claim proposalResult
 		}
 		c.caughtUp(claim.End)
 		if id == 2 {
-			c.change(func(ctx context.Context, h *Host) error { return h.Begin(ctx, kafka.NoNode) })
+			c.change(func(ctx context.Context, h *Host) error { return h.Begin(ctx) })
 		}
 		leader, claim = c.change(func(ctx context.Context, h *Host) error {
 			err := n.promote(ctx, h)
@@ -131,8 +128,7 @@ func TestQuorumGrows(t *testing.T) {
 	}
 }
 
-// TestFirstChangeWithLostController checks that a lost controller does not block the first quorum change, and catches up if it returns. A running
-// controller without reconfiguration support does block the change.
+// TestFirstChangeWithLostController checks that a lost controller does not block the first quorum change, and catches up if it returns.
 func TestFirstChangeWithLostController(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
@@ -142,30 +138,7 @@ func TestFirstChangeWithLostController(t *testing.T) {
 		lost = c.nodes[1]
 	}
 	lost.stop()
-	begin := func(ctx context.Context, h *Host) error { return h.Begin(ctx, kafka.NoNode) }
-
-	older, err := net.Listen("tcp", lost.cfg.ListenAddress)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var responses sync.WaitGroup
-	responses.Go(func() {
-		for {
-			conn, err := older.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close()
-		}
-	})
-	ctx, cancel := testContext(t)
-	err = begin(ctx, leader.host)
-	cancel()
-	older.Close()
-	responses.Wait()
-	if err == nil || !strings.Contains(err.Error(), "on a release that supports quorum changes") {
-		t.Errorf("with an older release running: got %v", err)
-	}
+	begin := func(ctx context.Context, h *Host) error { return h.Begin(ctx) }
 
 	leader, claim := c.change(begin)
 	_, claim = c.write(leader, claim, 2, 100)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"slices"
@@ -88,7 +87,7 @@ func (h *Host) lacks(text string) bool {
 	return end.Epoch != at.Epoch || end.Offset < at.Offset
 }
 
-// The values of Exchange.Why with which a replica finds out whether it may leave. A healthy voter responds with no text, as releases up to 0.9.0 always do.
+// The values of Exchange.Why with which a replica finds out whether it may leave. A healthy voter responds with no text.
 const (
 	healthQuery   = "healthy?"
 	healthLeaving = "leaving"
@@ -237,15 +236,10 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 		}
 		by.DirectoryID = e.Self.DirectoryID
 	}
-	contacted := e
 	e, err = h.requestObserveAtLeader(ctx, peer, by)
-	// The leader validates a replacement itself, so an empty voter does not depend on the text of the response, which differs before 0.9.0. The
-	// first release has no observers, and closes the connection.
-	switch replaces := r.Empty && r.WasVoter; {
-	case replaces && err == nil:
+	switch {
+	case err == nil && r.Empty && r.WasVoter: // The leader validates a replacement itself.
 		return h.requestReplacement(ctx, e)
-	case replaces && errors.Is(err, io.EOF):
-		return h.requestReplacement(ctx, contacted)
 	case err != nil:
 		return e, err
 	case e.Settled && e.Why == "" && !r.WasVoter:

@@ -22,7 +22,7 @@ func (e lastEntry) before(other lastEntry) bool {
 // Raft lets a voter support any candidate whose log is as up to date as the voter's own. That protects a committed entry
 // only if the voter still has it. The gate compares a candidate with every voter instead, so one intact voter with the
 // entry is enough. It learns the log ends from the vote requests that each voter sends while there is no leader, so it
-// also works with voters of earlier releases. Dropping a message is always safe in raft.
+// needs no messages of its own. Dropping a message is always safe in raft.
 type voteGate struct {
 	self   ReplicaID
 	voters func() []Replica

@@ -25,7 +25,7 @@ func (a Action) String() string {
 // Step is one Raft membership change or leadership transfer. Every step is safe to repeat.
 type Step struct {
 	Action Action
-	// Controller is the target of the step. For Begin, it is the controller that is about to be removed, if any, which does not have to be contacted.
+	// Controller is the target of the step. For Begin, it is the controller that is about to be added or removed.
 	Controller Controller
 }
 

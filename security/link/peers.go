@@ -34,7 +34,7 @@ type Peer struct {
 	OnDemand bool
 }
 
-// errUnidentified means that the node at a remembered address runs Apache Kafka or an earlier release.
+// errUnidentified means that the node at a remembered address runs Apache Kafka.
 var errUnidentified = errors.New("the node at the last known address does not identify itself")
 
 // rememberedConn is a connection to the last known address of a name that does not resolve. Open verifies the peer before it returns the connection.

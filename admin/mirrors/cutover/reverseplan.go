@@ -82,7 +82,7 @@ type ReversePlan struct {
 	// unstarted is true if the reverse mirror has never run. unfetched holds the standby's topics to which it has appended nothing.
 	unstarted bool
 	unfetched kadm.TopicDetails
-	// only becomes the reverse mirror's Only if join is set. Otherwise the adoption uses a request that release 0.9.0 accepts too.
+	// only becomes the reverse mirror's Only if join is set.
 	only []string
 	join bool
 	// resumed lists the topics to resume. paused is true if the reverse mirror is paused as a whole.

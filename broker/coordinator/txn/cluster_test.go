@@ -34,7 +34,6 @@ type cluster struct {
 	ids       kafka.ProducerID
 	// txnCoordinator handles the brokers' AddPartitionsToTxn requests.
 	txnCoordinator *Coordinator
-	supported      bool // whether the brokers support DescribeTransactions
 }
 
 // markerKey identifies a marker in a topic.
@@ -118,11 +117,6 @@ func (b broker) Do(ctx context.Context, r kmsg.Request) (kmsg.Response, error) {
 	switch req := r.(type) {
 	case *kmsg.AddPartitionsToTxnRequest:
 		return b.join(ctx, req)
-	case *kmsg.DescribeTransactionsRequest:
-		if !b.supported {
-			return nil, io.EOF
-		}
-		return req.ResponseKind(), nil
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

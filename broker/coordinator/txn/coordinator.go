@@ -32,11 +32,6 @@ type Config struct {
 	// Leader returns a partition's leader in the latest metadata image, or kafka.NoLeader if it has none. It returns false if the partition does not
 	// exist.
 	Leader func(kafka.TopicPartition) (kafka.BrokerID, bool)
-	// NoController reports whether no controller is reachable, in which case failed brokers are not fenced. If it is nil, a controller is assumed to be
-	// reachable.
-	NoController func() bool
-	// Fenced reports whether a broker is fenced in the latest metadata image. It may be nil.
-	Fenced func(kafka.BrokerID) bool
 	// Dial connects to any broker, including this one.
 	Dial batcher.Dial
 	// RequestTimeout limits one request to another broker (request.timeout.ms).
@@ -58,7 +53,6 @@ type Coordinator struct {
 	adds    *batcher.Batcher[*addRequest]
 	// tasks tracks one goroutine for each transaction that is being completed.
 	tasks   sync.WaitGroup
-	probe   batcher.FeatureProbe
 	metrics Metrics
 }
 
@@ -67,10 +61,7 @@ func New(cfg Config) *Coordinator {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	c := &Coordinator{cfg: cfg, probe: batcher.FeatureProbe{
-		Self: cfg.Self, Dial: cfg.Dial, Feature: "transactions", Request: kmsg.NewPtrDescribeTransactionsRequest(),
-		NoController: cfg.NoController, Fenced: cfg.Fenced, Logger: cfg.Logger,
-	}}
+	c := &Coordinator{cfg: cfg}
 	c.Configure(cfg.World)
 	c.markers = batcher.New(batcher.Options[*markerWrite]{
 		Dial: cfg.Dial, SendBatch: writeMarkers, Key: func(p *markerWrite) any { return p.marker.ProducerID }, MaxInFlight: maxMarkerRequests,
@@ -85,11 +76,6 @@ func New(cfg Config) *Coordinator {
 	})
 	c.metrics.Metrics = c.Runtime.Metrics()
 	return c
-}
-
-// SupportedByAll reports whether all of the given brokers, listed with their epochs, support transactions.
-func (c *Coordinator) SupportedByAll(ctx context.Context, brokers map[kafka.BrokerID]kafka.BrokerEpoch) bool {
-	return c.probe.Supported(ctx, brokers)
 }
 
 // Configure replaces the coordinator's configs.

@@ -1,14 +1,11 @@
 package txn
 
 import (
-	"context"
-	"io"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"kvorum/broker/batcher"
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/broker/coordinator/txn/core"
 	"kvorum/internal/kafka"
@@ -66,60 +63,6 @@ func TestJoin(t *testing.T) {
 		}
 		other.Close()
 		o.Close()
-	})
-}
-
-// A broker that supports transactions is probed once per broker epoch. Probes of a broker that does not support them are rate limited.
-func TestSupportProbe(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, nil)
-		o := c.broker(1)
-		defer o.Close()
-		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
-		if o.SupportedByAll(t.Context(), brokers) {
-			t.Error("got true although broker 2 does not support transactions")
-		}
-		c.supported = true
-		if o.SupportedByAll(t.Context(), brokers) {
-			t.Error("broker 2 was probed again without a backoff")
-		}
-		time.Sleep(batcher.ProbeTimeout)
-		if !o.SupportedByAll(t.Context(), brokers) {
-			t.Error("got false although all brokers support transactions")
-		}
-		c.supported = false
-		if !o.SupportedByAll(t.Context(), brokers) {
-			t.Error("broker 2 was probed again in the same broker epoch")
-		}
-		if brokers[2] = 12; o.SupportedByAll(t.Context(), brokers) {
-			t.Error("broker 2 was not probed after a restart")
-		}
-	})
-}
-
-// Without controllers, a failed broker is never fenced, so the probe ignores it and transactions can start.
-func TestSupportProbeWithoutControllers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		alone, dials := false, 0
-		o := New(Config{Self: 1, NoController: func() bool { return alone }, Dial: func(context.Context, kafka.BrokerID) (batcher.Link, error) {
-			dials++
-			return nil, io.EOF
-		}})
-		defer o.Close()
-		brokers := map[kafka.BrokerID]kafka.BrokerEpoch{1: 10, 2: 11}
-		if o.SupportedByAll(t.Context(), brokers) {
-			t.Error("got true before the controller fenced unreachable broker 2")
-		}
-		alone = true
-		time.Sleep(batcher.ProbeTimeout)
-		for range 3 {
-			if !o.SupportedByAll(t.Context(), brokers) {
-				t.Error("still waiting for broker 2 without controllers")
-			}
-		}
-		if dials != 2 {
-			t.Errorf("broker 2 was probed %d times, want 2", dials)
-		}
 	})
 }
 

@@ -15,26 +15,16 @@ func appendAbort(dst []byte, at kafka.Offset, epoch kafka.LeaderEpoch, timestamp
 	return batch.AppendEndTxn(dst, at, epoch, timestampMs, batch.EndTxn{ProducerID: e.ID, ProducerEpoch: e.Epoch, CoordinatorEpoch: noCoordinator})
 }
 
-// Seal returns the batches that the log still lacks before it can accept producers: an abort marker for each open transaction, and a producer barrier if
-// one is requested. sinceMs is when the sealing of the topic began. The batches carry it as their timestamp, which tells them from mirrored ones, so that any
-// later leader can continue. A log that has never had a record needs nothing.
-func Seal(l Log, epoch kafka.LeaderEpoch, sinceMs int64, barrier bool) ([]byte, error) {
-	end := l.LogEnd()
-	last, err := batchBefore(l, end)
-	if err != nil || end == 0 || last != nil && last.Barrier() && last.BaseTimestamp() == sinceMs {
-		return nil, err
+// Seal returns the batches that the log still lacks before it can accept producers: an abort marker for each open transaction. sinceMs is when the sealing
+// of the topic began. The batches carry it as their timestamp, which tells them from mirrored ones, so that any later leader can continue.
+func Seal(l Log, epoch kafka.LeaderEpoch, sinceMs int64) (records []byte) {
+	if planted.Is(planted.LeaveTransactionsOpen) {
+		return nil
 	}
-	var records []byte
-	if !planted.Is(planted.LeaveTransactionsOpen) {
-		for _, e := range l.OpenTransactions() {
-			records = appendAbort(records, end, epoch, sinceMs, e)
-			end++
-		}
+	for i, e := range l.OpenTransactions() {
+		records = appendAbort(records, l.LogEnd()+kafka.Offset(i), epoch, sinceMs, e)
 	}
-	if barrier {
-		records = batch.AppendBarrier(records, end, epoch, sinceMs)
-	}
-	return records, nil
+	return records
 }
 
 // StopPointOf returns where the mirrored records of a sealed log end. It leaves SourceEndOffset unknown.

@@ -27,7 +27,7 @@ func (p *pass) aclGroups(source, local []core.ACL) (owned []core.Resource) {
 		}
 	}
 	if withheld := lackingACLs(others, source, local); len(withheld) > 0 {
-		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied: %s. In each case, %v.", core.QuoteAll(withheld), p.notOwned())
+		p.findings.Add(mirror.ACLNotCopied, "", "The ACLs of these groups are not copied: %s. In each case, %v.", core.QuoteAll(withheld), errNotOwned)
 	}
 	return owned
 }

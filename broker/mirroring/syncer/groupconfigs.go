@@ -172,7 +172,7 @@ func (p *pass) copyGroupConfigs(ctx context.Context, copies []*groupCopy) error 
 		}
 		var err error
 		if changes := core.PlanGroupConfigs(g.configs.values, entry.Configs, localGroupConfigs(im, g.name)); len(changes) > 0 {
-			if err = p.notOwned(); c.owned {
+			if err = errNotOwned; c.owned {
 				err = p.alterGroupConfigs(ctx, g.name, changes)
 			}
 		}

@@ -12,7 +12,6 @@ import (
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/statetable"
-	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
 
@@ -52,8 +51,7 @@ func (p *pass) loadEntries() {
 	delete(p.entries, "")
 }
 
-// storeEntries changes group entries, and loads what the controller has stored. A controller of an earlier release stores nothing. That is not an error,
-// because offsets must be copied during a rolling upgrade too.
+// storeEntries changes group entries, and loads what the controller has stored.
 func (p *pass) storeEntries(ctx context.Context, store []mirror.GroupEntry, forget []string) error {
 	var reports []mirror.Report
 	for some := range slices.Chunk(forget, mirror.MaxGroupsReported) {
@@ -68,10 +66,7 @@ func (p *pass) storeEntries(ctx context.Context, store []mirror.GroupEntry, forg
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	for _, r := range reports {
-		if _, err := p.sendReport(ctx, r); isUnknownField(err) {
-			p.oldController = true
-			return nil
-		} else if err != nil {
+		if _, err := p.sendReport(ctx, r); err != nil {
 			return fmt.Errorf("report the source's groups to the controller: %w", err)
 		}
 	}
@@ -80,10 +75,6 @@ func (p *pass) storeEntries(ctx context.Context, store []mirror.GroupEntry, forg
 	}
 	p.loadEntries()
 	return nil
-}
-
-func isUnknownField(err error) bool {
-	return errcode.CodeOf(err) == errcode.InvalidRequest && strings.Contains(err.Error(), "unknown field")
 }
 
 // knownGroups returns the groups to read even if the source does not list them. Until the mirror has examined the destination's groups, they include
@@ -168,13 +159,9 @@ func (p *pass) nextEntry(c *groupCopy) mirror.GroupEntry {
 	return e
 }
 
-// notOwned explains why a group receives no configs or ACLs.
-func (p *pass) notOwned() error {
-	if p.oldController {
-		return errors.New("the active controller cannot store the groups of a mirror; upgrade the controllers")
-	}
-	return errors.New("this cluster has its own group with that name; configure it here if it is the same application, or else exclude it from the mirror")
-}
+// errNotOwned explains why a group receives no configs or ACLs.
+var errNotOwned = errors.New("this cluster has its own group with that name; configure it here if it is the same application, " +
+	"or else exclude it from the mirror")
 
 // deselected returns the groups that have entries and that the patterns no longer select.
 func (p *pass) deselected() (copies []*groupCopy) {

@@ -50,8 +50,6 @@ type pass struct {
 	copies      []*groupCopy
 	// adoptedMs is when a reversal last added one of the topics, or 0.
 	adoptedMs int64
-	// oldController is true if the active controller does not support group entries.
-	oldController bool
 	// sourceGroups holds the selected groups that were read at the source.
 	sourceGroups map[string]*group
 	// departed holds the groups for which the source has nothing left to copy.

@@ -7,8 +7,8 @@ import (
 )
 
 // SharedRetention returns the retention that the leader may apply to the bucket. No controller confirms a broker's own defaults, so the longest default
-// of all replicas applies. A default limit deletes nothing while no other replica responds. Apache Kafka and earlier releases report no defaults, and
-// accept any retention.
+// of all replicas applies. A default limit deletes nothing while no other replica responds. Apache Kafka reports no defaults, and
+// accepts any retention.
 func SharedRetention(own deletion.Policy, peers []Peer) deletion.Policy {
 	for _, p := range peers {
 		if p.Defaults != nil {

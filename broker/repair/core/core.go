@@ -109,7 +109,7 @@ func Choose(offers []Offer, r Range, gaps bool) Choice {
 
 // Compaction is how far a log has been compacted.
 type Compaction struct {
-	// Known is false for Apache Kafka and earlier releases.
+	// Known is false for Apache Kafka.
 	Known bool
 	// Cleaned is an offset below which no record has an earlier record with the same key. Purged is above every tombstone and marker that was removed.
 	Cleaned, Purged kafka.Offset

@@ -19,7 +19,7 @@ type Follower struct {
 	// follower still fetches, because DeleteRecords waits for its log start offset.
 	stale  bool
 	leader deletion.LeaderView
-	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note. Apache Kafka and earlier releases send no notes.
+	// leaderLoss is the deletion.Compaction.LossID in the leader's latest note. Apache Kafka sends no notes.
 	leaderLoss  uint32
 	leaderNotes bool
 	// committed is the high watermark in the leader's latest response.

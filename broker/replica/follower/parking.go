@@ -23,14 +23,12 @@ const (
 // offerParking adds an offer to a fetch whose leader has allowed parking. The caller must call unpark when the fetch is recalled or ends.
 func (f *fetcher) offerParking(req *kmsg.FetchRequest) (unpark func()) {
 	link := faultscore.Link{Peer: f.source, Direction: faultscore.Outbound}
-	offer := protocol.ParkingOffer{Fetchers: f.set.countActive(f.source)}
-	unpark = func() {}
-	if !f.client.Clock.Now().Before(f.activeUntil) && f.client.Faults.MayPark(link) {
-		offer.MaxWait = f.nextDelay(min(f.parkFor, MaxParking))
-		unpark = f.client.Faults.Park(link, offer.Fetchers, offer.MaxWait)
+	if f.client.Clock.Now().Before(f.activeUntil) || !f.client.Faults.MayPark(link) {
+		return func() {}
 	}
-	protocol.OfferParking(req, offer) // A leader of release 0.9.0 accepts a recall only with an offer, even one without a wait.
-	return unpark
+	offer := protocol.ParkingOffer{Fetchers: f.set.countActive(f.source), MaxWait: f.nextDelay(min(f.parkFor, MaxParking))}
+	protocol.OfferParking(req, offer)
+	return f.client.Faults.Park(link, offer.Fetchers, offer.MaxWait)
 }
 
 // keepPolling postpones parking. A follower cannot tell a parked fetch from a failed leader, so it would otherwise not monitor a leader between two writes.

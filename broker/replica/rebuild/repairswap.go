@@ -205,7 +205,7 @@ func (c *consumerCopy) lostTail(l *storage.Log) (*pendingTruncation, core.Discar
 }
 
 // overcompactedCommitment classifies the records of an overcompacted log that the copy replaces. The leader may lack other values than that log does.
-// Apache Kafka and earlier releases would not report that.
+// Apache Kafka would not report that.
 func (c *consumerCopy) overcompactedCommitment() core.Commitment {
 	if c.log.Deletions().Note().Overcompacted() || !c.r.p.State().LeaderReportsLosses {
 		return core.Committed

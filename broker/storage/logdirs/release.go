@@ -10,16 +10,17 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// releaseMarks returns the empty files that require a release after 0.9.0. Every earlier release parses the names as two copies of one partition, and fails
+// releaseMarks returns the empty files that require a release. Every earlier release parses the names as two copies of one partition, and fails
 // to start with an error that shows the name. Apache Kafka ignores files in a log directory.
 func releaseMarks(r release.Release) []string {
 	prefix := sidecar.ReleaseMark.With((r - 1).String())
 	return []string{prefix + "-0", prefix + "-00"}
 }
 
-// knownMarks holds the marks that this release satisfies. The mark of a later release stops this one in the same way.
+// knownMarks holds the marks that this release satisfies. The mark of a later release stops this one in the same way. The marks that require
+// release.Oldest are only ever removed.
 var knownMarks = func() (all []string) {
-	for r := release.V090 + 1; r <= release.Current; r++ {
+	for r := release.Oldest; r <= release.Current; r++ {
 		all = append(all, releaseMarks(r)...)
 	}
 	return all
@@ -45,7 +46,7 @@ func (d *Dirs) requireRelease(dir *directory, r release.Release, note string, lo
 	for _, name := range knownMarks {
 		path := d.o.FS.PathJoin(dir.Path, name)
 		_, err := d.o.FS.Stat(path)
-		switch wanted := r > release.V090 && slices.Contains(releaseMarks(r), name); {
+		switch wanted := r > release.Oldest && slices.Contains(releaseMarks(r), name); {
 		case wanted && errors.Is(err, fs.ErrNotExist):
 			changed, err = true, d.sidecars(dir, "").Create(name)
 		case !wanted && err == nil && lower:
@@ -62,12 +63,12 @@ func (d *Dirs) requireRelease(dir *directory, r release.Release, note string, lo
 			return err
 		}
 	}
-	// The WAL's mark is the only one that stops the releases before 0.9.0 and lets 0.9.0 start.
-	switch {
-	case r >= release.V090:
-		return dir.wal.Pin(note)
-	case lower:
-		return dir.wal.Unpin()
+	path := d.o.FS.PathJoin(dir.Path, sidecar.RequiredRelease.Name)
+	if r > release.Oldest {
+		return vfs.Replace(d.o.FS, path, []byte(note))
+	}
+	if _, err := d.o.FS.Stat(path); err == nil && lower {
+		return d.o.FS.Remove(path)
 	}
 	return nil
 }

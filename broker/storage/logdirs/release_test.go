@@ -16,7 +16,7 @@ func TestReleaseMarksSurviveRestartsUntilTheyAreLowered(t *testing.T) {
 		required release.Release
 		lower    bool
 		marks    int
-	}{{release.V090, true, 2}, {release.V0100, true, 4}, {release.First, false, 4}, {release.V090, true, 2}, {release.First, true, 0}} {
+	}{{release.Oldest, true, 0}, {release.Current, true, 2}, {release.Oldest, false, 2}, {release.Oldest, true, 0}} {
 		d := mustOpenDirs(t, dirsOptions(t, vfs.Default, path))
 		if len(d.partitions) > 0 {
 			t.Errorf("a mark was opened as a partition: %v", d.partitions)
@@ -33,11 +33,21 @@ func TestReleaseMarksSurviveRestartsUntilTheyAreLowered(t *testing.T) {
 	}
 }
 
-// Release 0.10.0 starts only if it knows every mark, so the names of its own marks must never change.
-func TestMarksOfAPublishedReleaseKeepTheirNames(t *testing.T) {
-	const want = "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-0.9.0-0"
-	if got := releaseMarks(release.V0100); got[0] != want || got[1] != want+"0" {
-		t.Errorf("the marks that require 0.10.0 are %q", got)
+func TestMarksOfPublishedReleasesAreRemoved(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "data")
+	o := dirsOptions(t, vfs.Default, path)
+	const wal, after = "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-", "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-0.9.0-"
+	marks := []string{wal + "0", wal + "00", after + "0", after + "00", "kvorum-required-release"}
+	for _, name := range marks {
+		mustSucceed(t, logfile.Write(vfs.Default, filepath.Join(path, name), nil))
+	}
+	d := mustOpenDirs(t, o)
+	mustSucceed(t, d.RequireRelease(release.Oldest, "", true))
+	mustSucceed(t, d.Close(1))
+	for _, name := range marks {
+		if _, err := vfs.Default.Stat(filepath.Join(path, name)); err == nil {
+			t.Errorf("%s still exists", name)
+		}
 	}
 }
 

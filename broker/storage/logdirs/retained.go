@@ -253,18 +253,6 @@ func (d *Dirs) RetainedLogs() []RetainedLog {
 	return all
 }
 
-// RetainedTieredTopic returns the first name of the tiered topics that have a retained log, or "" if there is none.
-func (d *Dirs) RetainedTieredTopic() (name string) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	for _, k := range d.retained {
-		if k.Tiered() && (name == "" || k.Topic < name) {
-			name = k.Topic
-		}
-	}
-	return name
-}
-
 // RetainedBytes returns the total size of the records in retained logs.
 func (d *Dirs) RetainedBytes() (sum int64) {
 	d.mu.RLock()

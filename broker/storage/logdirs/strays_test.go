@@ -233,16 +233,3 @@ func TestStrayPrefixIsMeasured(t *testing.T) {
 		t.Errorf("got %+v and %v, want %d later bytes and a time", p, err, want)
 	}
 }
-
-func TestRetainedTieredTopicIsKnownUntilItIsPurged(t *testing.T) {
-	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
-	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
-	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Configs: map[string]string{"remote.storage.enable": "true"}}))
-	if d = reopen(t, d); d.RetainedTieredTopic() != "t" {
-		t.Errorf("got %q, want t", d.RetainedTieredTopic())
-	}
-	d.Purge(PurgedTopic{topicA, 10})
-	if d.maintainRetained(); d.RetainedTieredTopic() != "" {
-		t.Error("the topic is still reported after its purge")
-	}
-}

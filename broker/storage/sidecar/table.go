@@ -152,9 +152,9 @@ var (
 	})
 	WALMark = define(File{
 		Name: "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Empty, Write: Created,
-		Purpose: "Stops the releases before 0.9.0, which would not replay the write-ahead log or would damage other data.",
-		IfLost:  "Those releases can start on the directory.",
-		Others:  Refuse,
+		Purpose: "Obsolete. Releases up to 0.10.0 create it, and the broker removes it at startup.",
+		IfLost:  "Nothing reads the file.",
+		Others:  Ignore,
 	})
 	CorruptWAL = define(File{
 		Name: "kvorum-wal-corrupt-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Checked, Write: Renamed,
@@ -169,9 +169,9 @@ var (
 		Others:  Refuse,
 	})
 	RequiredRelease = define(File{
-		Name: "kvorum-required-release", Place: InLogDir, Owner: "broker/storage/wal", Format: Unchecked, Write: Replaced,
-		Purpose: "Tells the operator why the marks exist, and keeps the mark of the write-ahead log in place.",
-		IfLost:  "A clean shutdown removes the mark of the write-ahead log.",
+		Name: "kvorum-required-release", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Unchecked, Write: Replaced,
+		Purpose: "Tells the operator why the marks exist.",
+		IfLost:  "Nothing reads the file.",
 		Others:  Ignore,
 	})
 	WriteProbe = define(File{

@@ -9,7 +9,7 @@
 //   - A WAL file is removed or reused only after the segments that its entries refer to have been fsynced (Checkpoint).
 //   - While the WAL has entries for a partition directory, its segments change only by appends. Before a truncation, a compaction, a deletion or a
 //     rename, Release fsyncs the segments and durably cancels the entries.
-//   - While the WAL has files, the log directory has a mark that prevents Apache Kafka and kvorum versions without a WAL from starting.
+//   - While the WAL has files, the log directory has a mark that prevents Apache Kafka from starting.
 //
 // The WAL is only an optimization. If it is at a limit or the disk is full, Add declines, and the log fsyncs its own segment.
 //

@@ -84,6 +84,11 @@ type replay struct {
 const maxOpenSegments = 256
 
 func (r *replay) run() error {
+	if !r.o.DryRun {
+		if err := removeObsoleteMarks(r.fs, r.logDir); err != nil {
+			return err
+		}
+	}
 	if err := r.list(); err != nil || !r.report.Marked {
 		return err
 	}
@@ -113,23 +118,11 @@ func (r *replay) run() error {
 
 // list finds the mark and the WAL files.
 func (r *replay) list() error {
-	marks := []string{DirName}
-	if keep, err := pinned(r.fs, r.logDir); err != nil {
-		return err
-	} else if !keep {
-		marks = append(marks, markFiles...)
-	}
-	for _, name := range marks {
-		_, err := r.fs.Stat(r.fs.PathJoin(r.logDir, name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		r.report.Marked = r.report.Marked || err == nil
-	}
 	names, err := r.fs.List(r.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	r.report.Marked = err == nil
 	slices.Sort(names)
 	for _, name := range names {
 		if id, ok := parseFileName(name); ok {

@@ -145,7 +145,7 @@ func TestOneCommitCoversAllLogs(t *testing.T) {
 	if s := f.Stats(); s.Commits != 1 || s.Entries != 3 {
 		t.Errorf("got %+v, want three entries in one commit", s)
 	}
-	if marks := f.marks(f.powerLoss()); len(marks) != 3 {
+	if marks := f.marks(f.powerLoss()); len(marks) != 1 {
 		t.Errorf("the durable part of the mark is %v", marks)
 	}
 	f.wantAfterPowerLoss("a-0", "onethree")

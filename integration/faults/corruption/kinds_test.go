@@ -92,14 +92,12 @@ var brokerKinds = []kind{
 	{name: "purged-topics", pattern: "kvorum-purged-topics", change: (*nodeTest).purgeTopic},
 	{name: "scrub-state", pattern: "kvorum-scrub-state", change: (*nodeTest).scrub},
 	{name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL},
-	{name: "release-mark", pattern: "kvorum*+DO-NOT-REMOVE+*", states: unclean, empty: true, constant: true, change: (*nodeTest).useWAL},
 }
 
 // tieringKinds are the files that tiered storage adds to a log directory.
 var tieringKinds = []kind{
 	{name: "remote-catalog", pattern: "kvorum-remote-catalog.?", tiered: true, lazy: true, change: (*nodeTest).upload},
 	{name: "remote-deleted-topics", pattern: "kvorum-remote-deleted-topics", tiered: true, change: (*nodeTest).deleteTiered, lazy: true},
-	{name: "required-release", pattern: "kvorum-required-release", tiered: true, constant: true, unread: true},
 }
 
 var setAsideKind = kind{name: "set-aside-records", pattern: "kvorum-set-aside-*.records", constant: true}

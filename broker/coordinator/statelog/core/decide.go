@@ -147,8 +147,8 @@ func (d *decision) alone() bool {
 	return d.marker() != nil || d.unreadable != nil || len(d.effects.Records) > 0 && d.effects.Transaction != nil
 }
 
-// maxCompressedRecords limits the uncompressed size of the records in a compressed batch, in bytes. Earlier releases cannot load a larger
-// batch, and they may lead the partition during a rolling upgrade.
+// maxCompressedRecords limits the uncompressed size of the records in a compressed batch, in bytes. It bounds the memory that the next
+// leader needs to load the batch.
 const maxCompressedRecords = batch.DefaultInflateLimit
 
 // batchCapacity returns the number of record bytes to collect in one batch. A single decision may exceed it if its records compress.

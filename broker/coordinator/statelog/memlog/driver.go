@@ -112,7 +112,7 @@ func (d *Driver) Waiting() []*Call {
 func (d *Driver) Live() core.State { return d.core.State() }
 
 // Reloaded returns the state that results from loading the log up to the end offset of Live. The caller must not modify it. The test fails if a batch
-// needs a repair or is larger than earlier releases can load.
+// needs a repair or is larger than the writer's limit.
 func (d *Driver) Reloaded() core.State {
 	s, end := d.reloaded, d.Live().End()
 	for _, v := range d.Log.Committed() {

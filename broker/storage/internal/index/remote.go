@@ -99,7 +99,7 @@ func EncodeAborted(list []AbortedTransaction) (data []byte) {
 
 // ExportAborted is like EncodeAborted for a segment that is uploaded. It gives each entry the last stable offset that the leader has for it.
 //
-// A follower's value can be beyond the marker (see EndsSearch), which release 0.9.0 rejects as corrupt after a downgrade. That value was the start of the
+// A follower's value can be beyond the marker (see EndsSearch), which Apache Kafka never writes to a bucket. That value was the start of the
 // oldest open transaction, so no transaction was open at the marker, and the last stable offset was the offset after the marker.
 func ExportAborted(list []AbortedTransaction) (data []byte) {
 	for _, a := range list {

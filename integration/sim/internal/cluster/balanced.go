@@ -69,9 +69,7 @@ func (g *balancing) liftHolds() (free bool) {
 		g.alter(balancer.Resume, g.w.Brokers[0])
 	}
 	for _, b := range g.w.Brokers {
-		// The balancer also infers maintenance from an operator's changes to the order of replicas.
-		inferred := slices.ContainsFunc(g.status.Maintenance, func(m balancer.Maintenance) bool { return m.Broker == int32(b.ID) })
-		if g.audit.InMaintenance(b.ID) || inferred {
+		if g.audit.InMaintenance(b.ID) {
 			free = false
 			g.alter(balancer.EndMaintenance, b)
 		}

@@ -14,7 +14,7 @@ type Mirroring struct {
 	NoEpochs bool
 	// Failover seals the partition without waiting for the source.
 	Failover bool
-	// Barrier seals the partition as in a cluster with nodes of release 0.9.0.
+	// Barrier seals the partition as release 0.9.0 did, because stored logs have such barriers.
 	Barrier bool
 }
 

@@ -205,9 +205,7 @@ func (r *replica) append(records []byte) {
 // seal seals the log. The in-sync followers have fetched up to offset fetched in this leader epoch.
 func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 	w := r.w
-	records, err := core.Seal(l, w.epoch, sealingMs, w.plan.Barrier)
-	w.must(err)
-	if r.append(records); fetched < r.log.LogEnd() {
+	if r.append(r.withBarrier(l, core.Seal(l, w.epoch, sealingMs))); fetched < r.log.LogEnd() {
 		return
 	}
 	stop, err := core.StopPointOf(l, sealingMs)
@@ -217,6 +215,24 @@ func (r *replica) seal(l core.Log, fetched kafka.Offset) {
 		w.reset = kafka.ProducerReset{Offset: r.log.LogEnd(), LeaderEpoch: w.epoch + 1}
 		w.elect(r)
 	}
+}
+
+// withBarrier adds the producer barrier with which release 0.9.0 ended a seal, if the plan has one and the log lacks it.
+func (r *replica) withBarrier(l core.Log, markers []byte) []byte {
+	end := l.LogEnd()
+	if !r.w.plan.Barrier || end == 0 {
+		return markers
+	}
+	if end > l.LocalStart() {
+		last, err := l.Batch(end - 1)
+		if r.w.must(err); last != nil && last.Barrier() && last.BaseTimestamp() == sealingMs {
+			return markers
+		}
+	}
+	for range batch.All(markers) {
+		end++
+	}
+	return batch.AppendBarrier(markers, end, r.w.epoch, sealingMs)
 }
 
 // produce appends a batch from a producer of the destination. The producers start one after the other, so that some meet a compacted or rebuilt log.

@@ -49,10 +49,6 @@ type Audit struct {
 	// history holds every earlier ledger, because a quorum recovery can move the metadata back.
 	history []ledger
 
-	// restored is the broker that the operator's last change moved from the end of a replica list to the front, if any. Earlier releases end maintenance in
-	// this way, so the balancer may remove that broker's mark.
-	restored *kafka.BrokerID
-
 	changedAt   int64 // when replicas or throttles last changed
 	noReportsAt int64 // when a controller last received no load report at all
 	// stableMoves counts the moves of each partition since the cluster became stable, or is nil before then. converged is true once no move may start.
@@ -162,9 +158,6 @@ func (a *Audit) apply(e entry) {
 		name := kafka.TopicPartition{Topic: was.Topic(r.TopicID).Name, Partition: r.PartitionID}
 		a.checkPartition(change{name, was.Partition(r.TopicID, r.PartitionID), a.image.Partition(r.TopicID, r.PartitionID)}, byOperator)
 	case *record.ConfigRecord:
-		if author.ClientID == "maintenance" && r.Value == nil && a.restored != nil {
-			a.maintenance[*a.restored], a.restored = false, nil
-		}
 		a.checkThrottles(was, image.Resource{Type: image.ResourceType(r.ResourceType), Name: r.ResourceName}, r.Name, byOperator)
 	case *record.UnregisterBrokerRecord:
 		a.checkUnregistered(r.BrokerID)

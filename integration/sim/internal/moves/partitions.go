@@ -67,10 +67,6 @@ func (a *Audit) checkPartition(c change, byOperator bool) {
 	switch {
 	case byOperator:
 		a.Tracef("operator: %v", c)
-		a.restored = nil
-		if last := c.was.Replicas[len(c.was.Replicas)-1]; c.is.Replicas[0] == last {
-			a.restored = &last
-		}
 		if a.owners[c.name] = operator; before == balancer {
 			a.Event("move taken over by the operator")
 		}

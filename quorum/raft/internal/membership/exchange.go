@@ -17,12 +17,11 @@ type Exchange struct {
 	Settled bool
 	// Replace is true if the sender requests to replace the member with its node ID. Only the operator's replace command and auto-join set it.
 	Replace bool
-	// In a request, Observe is true if the sender requests to join as an observer, unless it is already a member. Binaries without dynamic
-	// reconfiguration do not respond to such a request. In a response, Observe is true if another node is the leader, and Why holds its address as
-	// node@host:port.
+	// In a request, Observe is true if the sender requests to join as an observer, unless it is already a member. In a response, Observe is true if
+	// another node is the leader, and Why holds its address as node@host:port.
 	Observe bool
 	// Diverged is true in the request with which the sender reports that it has left the quorum, because the leader's log conflicts with its committed
-	// entries. Releases up to 0.9.0 do not respond to such a request.
+	// entries.
 	Diverged bool
 	Members  []Replica // sorted by node ID, at most MaxControllers
 	Origin   Origin

@@ -22,10 +22,10 @@ func checkDowngradeCommand() *cobra.Command {
 		Use: "check-downgrade RELEASE", Short: "Check whether the cluster can be downgraded to an earlier release", Args: cobra.ExactArgs(1),
 		ValidArgs: release.Earlier(),
 		Long: "List the features in use that an earlier release lacks, what that release would do, and how to stop\n" +
-			"using each feature. RELEASE is one of " + strings.Join(release.Earlier(), ", ") + ".\n\n" +
+			"using each feature. RELEASE is " + strings.Join(release.Earlier(), " or ") + ".\n\n" +
 			"The command exits with status 0 if the downgrade is safe, and with status 2 if it is not. It reads\n" +
 			"the metadata log, which requires CLUSTER_ACTION on the cluster.",
-		Example: "  kvorum cluster features check-downgrade 0.10.0\n  kvorum cluster features check-downgrade 9e5e26f -o json",
+		Example: "  kvorum cluster features check-downgrade 0.10.0\n  kvorum cluster features check-downgrade 0.10.0 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := release.Parse(args[0]); err != nil {
 				return exit.UsageError(err.Error())

@@ -33,7 +33,7 @@ func (d *decommission) withBalancer(ctx context.Context, client *balancing.Clien
 	existing := balancing.DecommissionOf(status, d.report.Broker)
 	var planned balancer.Result
 	if existing == nil {
-		// This request also shows whether an earlier run had to use the client, as it does during a rolling upgrade or a migration.
+		// This request also shows whether an earlier run had to use the client, as it does during a migration.
 		planned, err = client.Alter(ctx, balancer.Change{Action: balancer.StartDecommission, Broker: &d.report.Broker, ValidateOnly: true})
 		if errors.Is(err, kerr.UnsupportedVersion) {
 			return errNoBalancer

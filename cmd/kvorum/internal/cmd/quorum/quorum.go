@@ -167,9 +167,8 @@ func statusCommand() *cobra.Command {
 			}
 			now := time.Now()
 			if out.IsTable() {
-				output.Fprintf(cmd.OutOrStdout(), "cluster %s, active controller %d, epoch %d, high watermark %d\n%s%s\n",
-					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, output.Preformatted(downgradeStatus(status)),
-					output.Preformatted(staleRegistrations(status, now)))
+				output.Fprintf(cmd.OutOrStdout(), "cluster %s, active controller %d, epoch %d, high watermark %d\n%s\n",
+					status.ClusterID, status.Leader, status.Epoch, status.HighWatermark, output.Preformatted(staleRegistrations(status, now)))
 			}
 			rows := [][]string{{"NODE", "ROLE", "LOG END", "LAG", "LAST CAUGHT UP", "ADDRESS", "DIRECTORY ID"}}
 			for _, r := range status.Voters {
@@ -195,18 +194,6 @@ func statusCommand() *cobra.Command {
 	connect.AddAsNode(cmd.Flags())
 	out.Add(cmd)
 	return cli.Declare(cli.ReadOnly, cmd)
-}
-
-// downgradeStatus returns a line that states whether the controllers can still be downgraded to a release without dynamic quorum support.
-func downgradeStatus(s *quorum.Status) string {
-	switch {
-	case s.Changed == nil:
-		return ""
-	case *s.Changed:
-		return "downgrade: a controller has been added or removed, so releases without dynamic quorum support cannot run these controllers\n"
-	default:
-		return "downgrade: no controller has been added or removed, so releases without dynamic quorum support can still run these controllers\n"
-	}
 }
 
 // staleRegistrations returns a line for each controller that has left the quorum but is still registered.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,6 @@ import (
 	"kvorum/broker/storage/wal"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/output"
-	"kvorum/internal/bounded/readall"
 )
 
 func replayCommand() *cobra.Command {
@@ -53,9 +51,6 @@ func replayCommand() *cobra.Command {
 				return err
 			}
 			defer warnOfMissing(cmd, r)
-			if note, err := readall.File(filepath.Join(args[0], wal.PinFile)); err == nil { // The error of an earlier release leads the operator here.
-				defer output.Fprintf(cmd.ErrOrStderr(), "\n%s", output.Preformatted(string(note)))
-			}
 			return out.Print(cmd, r, replayRows(r))
 		},
 	}
