@@ -40,9 +40,7 @@ func changeCommand(add bool) *cobra.Command {
 		Long: "Add running controllers to the quorum as voters, one at a time, and wait for each to catch up. First\n" +
 			"format them with `kvorum storage format --no-initial-controllers` and start them, so that `kvorum\n" +
 			"quorum status` shows them as observers. The brokers do not need a restart.\n\n" +
-			"The quorum is available while a majority of its voters is running: 2 of 3, or 3 of 5. After the\n" +
-			"first membership change, releases without dynamic quorum support can no longer run these\n" +
-			"controllers.",
+			"The quorum is available while a majority of its voters is running: 2 of 3, or 3 of 5.",
 		Example: "  kvorum quorum add 4 5 --dry-run\n  kvorum quorum add 4 5 --bootstrap-controller host1:9093,host2:9093",
 	}
 	if !add {
