@@ -12,7 +12,10 @@ func TestQuorumThroughBrokers(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
 	sh.done(t, "profile", "create", "test", "--brokers", sharedBroker(t))
-	if r := sh.kvorum(t, "quorum", "status"); r.code != exit.OK || !strings.Contains(r.stdout, "leader") || !strings.Contains(r.stdout, "can still run") {
+	if r := sh.kvorum(t, "quorum", "status"); r.code != exit.OK || !strings.Contains(r.stdout, "leader") {
+		t.Errorf("%+v", r)
+	}
+	if r := sh.kvorum(t, "quorum", "status", "--output", "json"); !strings.Contains(r.stdout, `"changed": false`) {
 		t.Errorf("%+v", r)
 	}
 	if r := sh.kvorum(t, "migrate", "status"); r.code != exit.Unhealthy || !strings.Contains(r.stderr, "no migration is configured") {
