@@ -18,7 +18,7 @@
 // As in the test kit, log.cleaner.dedupe.buffer.size is 2 MiB, because testDynamicBrokerConfigUpdateUsingKraft expects a second cleaner thread to be
 // rejected.
 //
-// Keep these tests out of the sample that .ci/run uses, because they have races of their own:
+// Keep these tests out of the sample that .ci/full uses, because they have races of their own:
 //
 //   - DescribeConsumerGroupTest/*WithShortInitializationTimeout expects a request with a timeout of 1 ms to fail, but the response can arrive in time.
 //   - ClientQuotasRequestTest closes the Admin client immediately after a call, so the client can exit before it sends the request.

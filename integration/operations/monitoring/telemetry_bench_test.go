@@ -34,7 +34,7 @@ const (
 
 // BenchmarkClientTelemetry measures the CPU usage and memory of a broker process to which 10,000 clients push at the default interval. Half of them
 // send the recorded push of a Java producer, and half the push of a consumer. An iteration is 15 seconds of pushes in real time, and one scrape.
-// The CPU usage includes the broker's idle usage. Run it with -benchtime 4x or more, so that it includes garbage collection.
+// The CPU usage includes the broker's idle usage. Run it with -tags processes and -benchtime 4x or more, so that it includes garbage collection.
 func BenchmarkClientTelemetry(b *testing.B) {
 	testtier.Manual(b, "KVORUM_BENCH")
 	b.Run("prometheus", func(b *testing.B) { benchmarkPushes(b, map[string]string{}) })
