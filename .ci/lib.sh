@@ -54,10 +54,11 @@ slowest() {
     END { printf row, compile, link, run, "all " NR " packages" }'
 }
 
-# fixed_inputs makes every run use the same seeds, and the stored corpus of each fuzz target. .ci/soak searches for new inputs.
+# fixed_inputs makes every run use the same seeds, binaries and faults, whatever the caller has exported. .ci/soak searches for new inputs.
 fixed_inputs() {
+  local name
   export RAPID_SEED=1
-  unset KVORUM_SEED KVORUM_SEEDS KVORUM_SOAK KVORUM_PEERS
+  for name in "${!KVORUM_@}"; do [[ $name == KVORUM_PEERS_HOME ]] || unset "$name"; done
 }
 
 # in_memory puts temporary files in /dev/shm if at least 16 GiB of memory is available. The tests create, sync and delete so many small files that disk I/O
