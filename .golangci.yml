@@ -25,7 +25,7 @@ linters:
       - {linters: [staticcheck], path: ^cmd/kvorum/internal/compat/, text: ST1005}
       # Only the product reads input from others. A constant pattern and a limited reader are bounded.
       - {linters: [forbidigo], path: '_test\.go$|test/[^/]*$|/test[a-z]*/|^(integration|internal/(bounded|tools|vfs/powerloss)|metadatalog/record/gen)/'}
-      - {linters: [forbidigo], text: regexp\.MustCompile, source: '^var |regexp\.MustCompile\([`"]'}
+      - {linters: [forbidigo], text: regexp\.MustCompile, source: '^var |regexp\.MustCompile\((`[^`]*`|"([^"\\]|\\.)*")\)'}
       - {linters: [forbidigo], text: io\.ReadAll, source: 'io\.ReadAll\(io\.(LimitReader|NewSectionReader)\('}
 
   settings:
