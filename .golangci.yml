@@ -23,6 +23,9 @@ linters:
     rules:
       # These error messages match Apache Kafka's.
       - {linters: [staticcheck], path: ^cmd/kvorum/internal/compat/, text: ST1005}
+      # The linter does not see that a generic type implements a generic interface, or that Fatal on a testing.TB never returns.
+      - {linters: [unused], path: ^metadatalog/image/table\.go$}
+      - {linters: [staticcheck], path: _test\.go$, text: SA5011}
       # Only the product reads input from others. A constant pattern and a limited reader are bounded.
       - {linters: [forbidigo], path: '_test\.go$|test/[^/]*$|/test[a-z]*/|^(integration|internal/(bounded|tools|vfs/powerloss)|metadatalog/record/gen)/'}
       - {linters: [forbidigo], text: regexp\.MustCompile, source: '^var |regexp\.MustCompile\((`[^`]*`|"([^"\\]|\\.)*")\)'}
