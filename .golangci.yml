@@ -28,7 +28,7 @@ linters:
       - {linters: [staticcheck], path: _test\.go$, text: SA5011}
       # Only the product reads input from others. A constant pattern and a limited reader are bounded.
       - {linters: [forbidigo], path: '_test\.go$|test/[^/]*$|/test[a-z]*/|^(integration|internal/(bounded|tools|vfs/powerloss)|metadatalog/record/gen)/'}
-      - {linters: [forbidigo], text: regexp\.MustCompile, source: '^var |regexp\.MustCompile\((`[^`]*`|"([^"\\]|\\.)*")\)'}
+      - {linters: [forbidigo], text: regexp\.MustCompile, source: '^(var |\t\w+ += )|regexp\.MustCompile\((`[^`]*`|"([^"\\]|\\.)*")\)'}
       - {linters: [forbidigo], text: io\.ReadAll, source: 'io\.ReadAll\(io\.(LimitReader|NewSectionReader)\('}
 
   settings:
