@@ -49,8 +49,8 @@ func (n *running) checkControllerReleases(ctx context.Context, c *controllerRole
 					return nil
 				}
 				if responded.Store(true); isUnsupportedController(versions) {
-					return fmt.Errorf("the controller at %s runs kvorum 0.9.0 or earlier, which cannot be in a cluster with this release: %s",
-						kafka.HostPort(address.Host, address.Port), release.UpgradeAdvice)
+					return fmt.Errorf("the controller at %s runs kvorum 0.9.0 or earlier, which cannot be in a cluster with this release: %s; "+
+						"this node has opened its data, so do not start it with a release before 0.10.0", kafka.HostPort(address.Host, address.Port), release.UpgradeAdvice)
 				}
 				return nil
 			})

@@ -50,7 +50,7 @@ func TestNodeStopsForAControllerOfAnOldRelease(t *testing.T) {
 	old := startOldController(t)
 	cfg := combined(t, "controller.quorum.bootstrap.servers=127.0.0.1:0,"+old)
 	err := node.Run(ctx, cfg, node.Options{Logger: slog.New(slog.DiscardHandler), ShutdownTimeout: 2 * time.Second})
-	for _, want := range []string{old + " runs kvorum 0.9.0 or earlier", "upgrade every node to 0.10.0 first", "stop all nodes"} {
+	for _, want := range []string{old + " runs kvorum 0.9.0 or earlier", "upgrade every node to 0.10.0 first", "stop all nodes", "do not start it with"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

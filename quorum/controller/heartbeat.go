@@ -47,7 +47,8 @@ func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.Brok
 		resp.ErrorCode = int16(err.Code)
 		return Decision{}, resp
 	}
-	if unsupportedRelease(in, b.Features) { // The broker has kept running while the controllers were upgraded.
+	// Such a broker has kept running while the controllers were upgraded. Once its session has expired, it may shut down, so that it can be upgraded too.
+	if unsupportedRelease(in, b.Features) && !(b.Fenced && req.WantShutdown) {
 		resp.ErrorCode = int16(errcode.UnsupportedVersion)
 		return Decision{}, resp
 	}

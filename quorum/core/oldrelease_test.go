@@ -33,11 +33,26 @@ func TestControllerRefusesNodesOfOldReleasesAndSaysHowToUpgrade(t *testing.T) {
 	if advises("kvorum", registration(11, image.FeatureProducerReset)) || advises("apache-kafka-java", registration(12, "other")) {
 		t.Error("a supported broker was taken for an old release")
 	}
-	heartbeat := func(id kafka.BrokerID) kmsg.Request {
+	heartbeat := func(id kafka.BrokerID) *kmsg.BrokerHeartbeatRequest {
 		return &kmsg.BrokerHeartbeatRequest{BrokerID: int32(id), BrokerEpoch: int64(c.core.pending.Broker(id).Epoch)}
 	}
 	if !advises("kvorum", heartbeat(1)) || advises("apache-kafka-java", heartbeat(2)) {
 		t.Error("only the heartbeat of the old kvorum broker must be rejected with the advice")
+	}
+	accepts := func(wantShutdown bool) bool {
+		req := heartbeat(1)
+		req.WantShutdown = wantShutdown
+		_, resp := controller.Heartbeat(c.core.input(controller.Caller{Software: "kvorum"}), req)
+		return resp.ErrorCode == 0
+	}
+	if accepts(true) {
+		t.Error("the old broker has extended its session with a controlled shutdown")
+	}
+	fence := heartbeat(1)
+	fence.WantFence = true
+	c.step(Request{ID: 1, Body: fence, DeadlineMs: 1 << 60})
+	if !accepts(true) || accepts(false) {
+		t.Error("a fenced old broker must be able to shut down, but not to return")
 	}
 	for feature, old := range map[string]bool{image.FeatureMirror: true, image.FeatureProducerReset: false} {
 		req := &kmsg.ControllerRegistrationRequest{ControllerID: 101, Features: []kmsg.ControllerRegistrationRequestFeature{{Name: feature}}}
