@@ -80,6 +80,7 @@ func TestProducePreservesBinaryValues(t *testing.T) {
 	mustRun(t, broker, "topic create "+topic)
 	for _, c := range []struct{ format, input string }{
 		{`%v{hex}\n`, "fffeffff\n"}, {`%V{byte}%v\n`, "\x04a\r\nb\n"}, {`%V{big32}%v`, "\x00\x00\x00\x03\xff\xfe\n"}, {`%v\n`, "\xff\x01\n\xff\xfe\n"},
+		{`%v{hex}\n`, "\xff\xfea\x00b\x00\r\x00\n\x00"}, // Hexadecimal digits are text, so the mark applies.
 	} {
 		if r := kvorumReads(t, c.input, "topic", "produce", topic, "-f", c.format, "-b", broker); r.code != exit.OK {
 			t.Errorf("%s: %+v", c.format, r)
@@ -91,7 +92,7 @@ func TestProducePreservesBinaryValues(t *testing.T) {
 		}
 	}
 	r := kvorum(t, "topic", "consume", topic, "-o", ":end", "-f", "%v{hex} ", "-b", broker)
-	if want := "fffeffff 610d0a62 fffe0a ff01 fffe "; r.stdout != want {
+	if want := "fffeffff 610d0a62 fffe0a ff01 fffe ab "; r.stdout != want {
 		t.Errorf("got %+v, want %q", r, want)
 	}
 }

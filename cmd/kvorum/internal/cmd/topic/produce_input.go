@@ -20,6 +20,7 @@ import (
 var (
 	// sized matches formats with length prefixes or binary numbers, whose input can contain arbitrary bytes.
 	sized          = regexp.MustCompile(`%[TKV]|\{(big|little|byte)`)
+	startsWithText = regexp.MustCompile(`^%[tkv]\{(json|hex|base64)\}`)
 	startsWithJSON = regexp.MustCompile(`^%[tkv]\{json\}`)
 	endsWithJSON   = regexp.MustCompile(`^%.*\{json\}$`)
 )
@@ -44,14 +45,14 @@ type recordInput struct {
 	inSeconds bool
 }
 
-// newRecordInput follows a UTF-16 byte order mark only if the input starts with JSON, either by its format or because jsonFirst is set. Any other first
-// field may be binary.
+// newRecordInput follows a UTF-16 byte order mark only if the input starts with a field that must be text: by its format, or because jsonFirst is
+// set. Any other first field may be binary.
 func newRecordInput(from io.Reader, format string, jsonFirst bool, limit int64) (in *recordInput, err error) {
 	in = &recordInput{timed: strings.Contains(strings.ReplaceAll(format, "%%", ""), "%d")}
 	in.source = recordLimiter{from: from, limit: limit}
 	from = &in.source
 	isText := !sized.MatchString(format)
-	if isText && (jsonFirst || startsWithJSON.MatchString(format)) {
+	if isText && (jsonFirst || startsWithText.MatchString(format)) {
 		from = textfile.NewReader(from)
 	}
 	if isText && (strings.HasSuffix(format, `\n`) || strings.HasSuffix(format, "\n") || endsWithJSON.MatchString(format)) {
