@@ -41,7 +41,8 @@ func checkDowngradeCommand() *cobra.Command {
 			if report.Safe && out.IsTable() {
 				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %[1]s is safe: the cluster uses no feature that %[1]s lacks.\n"+
 					"Start any stopped broker with the current release first, so that it removes the marks that refuse a downgrade.\n"+
-					"Also set log.flush.interval.messages=1, default.replication.factor and min.insync.replicas, because %[1]s has weaker defaults.\n",
+					"Also set log.flush.interval.messages=1, default.replication.factor and min.insync.replicas, because %[1]s has weaker defaults.\n"+
+					"With fewer than three brokers, lower the replication factors of the internal topics too.\n",
 					report.Release)
 				return nil
 			}
