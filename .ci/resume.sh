@@ -28,7 +28,7 @@ resume() {
   local command=$1 chosen=("${@:2}") failed=() tree part began
   [[ ${chosen[*]} != --list ]] || { printf '%s\n' "${parts[@]}"; return; }
   for part in "${chosen[@]}"; do
-    printf '%s\n' "${parts[@]}" | grep -xF -- "$part" > /dev/null || { echo "unknown argument $part: specify --help, --list, or some of: ${parts[*]}" >&2; return 2; }
+    printf '%s\n' "${parts[@]}" | grep -xF -- "$part" > /dev/null || { echo "unknown argument $part: specify either --help, or --list, or some of: ${parts[*]}" >&2; return 2; }
   done
   mkdir -p "${runs%/*}"
   touch "$runs"
