@@ -58,7 +58,7 @@ func TestStoredDirectoriesOpenIntact(t *testing.T) {
 				if out, err := s.Run(s.ctx, "grep -E '(WARN|ERROR).*(corrupt|checksum|unreadable|invalid|cannot read)' node-*/server.log"); err == nil {
 					t.Errorf("the nodes have rejected stored data:\n%s", out)
 				}
-				for _, b := range s.Brokers {
+				for _, b := range s.Brokers[:2] { // Every partition has a replica on these brokers, and the third may have none.
 					s.run(b, "kvorum storage verify data")
 				}
 			})

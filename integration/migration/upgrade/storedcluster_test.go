@@ -5,6 +5,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,7 +28,7 @@ const (
 const storedProperties = `
 log.dirs=data
 controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT
 inter.broker.listener.name=PLAINTEXT
 min.insync.replicas=1
 log.index.size.max.bytes=4096
@@ -96,6 +97,9 @@ func (s *storedCluster) add(roles ...string) {
 			n.Client = s.address(id, 0)
 			listeners, s.Brokers = append(listeners, "PLAINTEXT://"+n.Client), append(s.Brokers, n)
 		}
+		if role != controllerRole && s.since(secondRelease) {
+			listeners = append(listeners, "SASL_PLAINTEXT://"+s.address(id, loginPort))
+		}
 		if role != brokerRole {
 			n.Address, n.Properties["kvorum.raft.listener"] = s.address(id, 1), s.address(id, 2)
 			listeners, s.Controllers = append(listeners, "CONTROLLER://"+n.Address), append(s.Controllers, n)
@@ -133,6 +137,7 @@ func (s *storedCluster) configure(n *cluster.Node) {
 	if s.since(secondRelease) {
 		p["kvorum.topic.restore.window.ms"], p["kvorum.topic.restore.min.free.percent"] = "3000000000000", "0"
 		p["kvorum.disk.reserve.bytes"], p["kvorum.disk.min.free.bytes"] = "0", "0"
+		maps.Copy(p, securityProperties)
 	}
 	if s.since(v090) {
 		const catalog = "rlmm.config.remote.log.metadata.topic."

@@ -43,6 +43,7 @@ var states = []struct {
 	{secondRelease, writeAddedVoter, checkAddedVoter},
 	{firstRelease, writeLog, checkLog},
 	{firstRelease, writeDeletions, checkDeletions},
+	{secondRelease, writeSecurity, checkSecurity},
 	{secondRelease, writeTransactions, checkTransactions},
 	{secondRelease, writeGroups, checkGroups},
 	{secondRelease, writeRetained, checkRetained},
