@@ -1,79 +1,111 @@
 package protocol
 
 import (
-	"fmt"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/bounded/jsondoc"
 )
 
-// The kvorum-specific APIs. Running nodes use the keys, so a key never changes and is not reused after its API is removed.
-var (
-	KeyDescribeMigration = declare(20000, "DescribeMigration", structured[DescribeMigrationRequest]("T"), API{
-		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
-	KeyAlterMigration = declare(20001, "AlterMigration", structured[AlterMigrationRequest]("14T"), API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeyGetReplicaLogInfo = declare(20002, "GetReplicaLogInfo", structured[GetReplicaLogInfoRequest]("<u<4>T>T"), API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: replica})
-	KeyRecoverQuorum = declare(20003, "RecoverQuorum", hugeDocument, API{
-		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
-	KeyDeletedTopics = declare(20004, "DeletedTopics", documentOf(4<<20), API{
-		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
-	KeyRestoreTopic = declare(20005, "RestoreTopic", hugeDocument, API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeyRestoreUser = declare(20006, "RestoreUser", hugeDocument, API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeyDescribeProblems = declare(20007, "DescribeProblems", usualDocument, API{
-		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
-	// The metadata log contains password hashes and sensitive configs, which Apache Kafka serves only on the controller listener.
-	KeyReadMetadataLog = declare(20008, "ReadMetadataLog", usualDocument, API{
-		Listeners: everywhere, Audit: AuditExport, OnBroker: replica, OnController: clusterAction, Forwardable: true})
-	KeySetAsideRecords = declare(20009, "SetAsideRecords", documentOf(4<<20), API{
-		Listeners: brokers, Audit: AuditChange,
-		OnBroker: byDocument(16<<10, "DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")})
-	KeyReportFaults = declare(20010, "ReportFaults", usualDocument, API{
-		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
-	KeyDescribeRemoteStorage = declare(20011, "DescribeRemoteStorage", usualDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: byDocument(256<<10, "DESCRIBE on each TOPIC")})
-	KeyDescribeBalancer = declare(20012, "DescribeBalancer", usualDocument, API{
-		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true})
-	// The document is small because the change is stored in the metadata log.
-	KeyAlterBalancer = declare(20013, "AlterBalancer", documentOf(8<<10), API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeyDescribeLoad = declare(20014, "DescribeLoad", usualDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction})
-	KeyDescribeGuardrails = declare(20015, "DescribeGuardrails", usualDocument, API{
-		Listeners: everywhere, Audit: AuditDenials,
-		OnBroker: byDocument(256<<10, "DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true})
-	KeyAlterGuardrails = declare(20016, "AlterGuardrails", usualDocument, API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	// The document is small because its filters are compared with every connection.
-	KeyDescribeClients = declare(20017, "DescribeClients", documentOf(16<<10), API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)})
-	KeyDescribeMirrors = declare(20018, "DescribeMirrors", usualDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
-	KeyAlterMirror = declare(20019, "AlterMirror", documentOf(4<<20), API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeySyncMirror = declare(20020, "SyncMirror", documentOf(4<<20), API{
-		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
-	KeyReportMirror = declare(20021, "ReportMirror", documentOf(4<<20), API{
-		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
-	KeyDescribeRetentionHolds = declare(20022, "DescribeRetentionHolds", holdsDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
-	KeyAlterRetentionHolds = declare(20023, "AlterRetentionHolds", holdsDocument, API{
-		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true})
-	KeyConfirmMetadata = declare(20024, "ConfirmMetadata", usualDocument, API{
-		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction})
-	KeyDescribeScrub = declare(20025, "DescribeScrub", usualDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: describe})
-	KeyStartScrub = declare(20026, "StartScrub", usualDocument, API{
-		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
-	KeyCompareReplica = declare(20027, "CompareReplica", usualDocument, API{
-		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction})
-	KeySkipCorruptRecords = declare(20028, "SkipCorruptRecords", usualDocument, API{
-		Listeners: brokers, Audit: AuditChange, OnBroker: alter})
+// The keys of the kvorum-specific APIs. Running nodes use them, so a key never changes and is not reused after its API is removed. They are constants
+// because the Go client exposes the type Key.
+const (
+	KeyDescribeMigration      Key = 20000
+	KeyAlterMigration         Key = 20001
+	KeyGetReplicaLogInfo      Key = 20002
+	KeyRecoverQuorum          Key = 20003
+	KeyDeletedTopics          Key = 20004
+	KeyRestoreTopic           Key = 20005
+	KeyRestoreUser            Key = 20006
+	KeyDescribeProblems       Key = 20007
+	KeyReadMetadataLog        Key = 20008
+	KeySetAsideRecords        Key = 20009
+	KeyReportFaults           Key = 20010
+	KeyDescribeRemoteStorage  Key = 20011
+	KeyDescribeBalancer       Key = 20012
+	KeyAlterBalancer          Key = 20013
+	KeyDescribeLoad           Key = 20014
+	KeyDescribeGuardrails     Key = 20015
+	KeyAlterGuardrails        Key = 20016
+	KeyDescribeClients        Key = 20017
+	KeyDescribeMirrors        Key = 20018
+	KeyAlterMirror            Key = 20019
+	KeySyncMirror             Key = 20020
+	KeyReportMirror           Key = 20021
+	KeyDescribeRetentionHolds Key = 20022
+	KeyAlterRetentionHolds    Key = 20023
+	KeyConfirmMetadata        Key = 20024
+	KeyDescribeScrub          Key = 20025
+	KeyStartScrub             Key = 20026
+	KeyCompareReplica         Key = 20027
+	KeySkipCorruptRecords     Key = 20028
 )
+
+// own declares everything else about each kvorum-specific API. The compiler rejects a duplicate key.
+var own = keyed(map[Key]*ownAPI{
+	KeyDescribeMigration: declare("DescribeMigration", structured[DescribeMigrationRequest]("T"), API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true}),
+	KeyAlterMigration: declare("AlterMigration", structured[AlterMigrationRequest]("14T"), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeyGetReplicaLogInfo: declare("GetReplicaLogInfo", structured[GetReplicaLogInfoRequest]("<u<4>T>T"), API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: replica}),
+	KeyRecoverQuorum: declare("RecoverQuorum", hugeDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+	KeyDeletedTopics: declare("DeletedTopics", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+	KeyRestoreTopic: declare("RestoreTopic", hugeDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeyRestoreUser: declare("RestoreUser", hugeDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeyDescribeProblems: declare("DescribeProblems", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true}),
+	// The metadata log contains password hashes and sensitive configs, which Apache Kafka serves only on the controller listener.
+	KeyReadMetadataLog: declare("ReadMetadataLog", usualDocument, API{
+		Listeners: everywhere, Audit: AuditExport, OnBroker: replica, OnController: clusterAction, Forwardable: true}),
+	KeySetAsideRecords: declare("SetAsideRecords", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange,
+		OnBroker: byDocument(16<<10, "DESCRIBE on CLUSTER or on each TOPIC to list, READ on the TOPIC to read, DELETE on the TOPIC to delete")}),
+	KeyReportFaults: declare("ReportFaults", usualDocument, API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction}),
+	KeyDescribeRemoteStorage: declare("DescribeRemoteStorage", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: byDocument(256<<10, "DESCRIBE on each TOPIC")}),
+	KeyDescribeBalancer: declare("DescribeBalancer", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true}),
+	// The document is small because the change is stored in the metadata log.
+	KeyAlterBalancer: declare("AlterBalancer", documentOf(8<<10), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeyDescribeLoad: declare("DescribeLoad", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction}),
+	KeyDescribeGuardrails: declare("DescribeGuardrails", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials,
+		OnBroker: byDocument(256<<10, "DESCRIBE on CLUSTER, or on each TOPIC to check a deletion"), OnController: describe, Forwardable: true}),
+	KeyAlterGuardrails: declare("AlterGuardrails", usualDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	// The document is small because its filters are compared with every connection.
+	KeyDescribeClients: declare("DescribeClients", documentOf(16<<10), API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: rule(kmsg.ACLOperationDescribeConfigs)}),
+	KeyDescribeMirrors: declare("DescribeMirrors", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe}),
+	KeyAlterMirror: declare("AlterMirror", documentOf(4<<20), API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeySyncMirror: declare("SyncMirror", documentOf(4<<20), API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+	KeyReportMirror: declare("ReportMirror", documentOf(4<<20), API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction}),
+	KeyDescribeRetentionHolds: declare("DescribeRetentionHolds", holdsDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe}),
+	KeyAlterRetentionHolds: declare("AlterRetentionHolds", holdsDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
+	KeyConfirmMetadata: declare("ConfirmMetadata", usualDocument, API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction}),
+	KeyDescribeScrub: declare("DescribeScrub", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: describe}),
+	KeyStartScrub: declare("StartScrub", usualDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+	KeyCompareReplica: declare("CompareReplica", usualDocument, API{
+		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction}),
+	KeySkipCorruptRecords: declare("SkipCorruptRecords", usualDocument, API{
+		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+})
 
 // ownBody describes the request of a kvorum-specific API, which is validated against its shape like Kafka's.
 type ownBody struct {
@@ -116,17 +148,17 @@ type ownAPI struct {
 	body ownBody
 }
 
-// own holds the declared APIs. It does not change after the package is initialized.
-var own = map[Key]*ownAPI{}
+func declare(name string, body ownBody, api API) *ownAPI {
+	api.Name = name
+	return &ownAPI{api, body}
+}
 
-// declare adds an API to own and returns its key. A duplicate key panics when any program or test starts.
-func declare(k Key, name string, body ownBody, api API) Key {
-	if other, taken := own[k]; taken {
-		panic(fmt.Sprintf("protocol: %s and %s have the same API key %d", other.Name, name, int16(k)))
+// keyed gives each API the key under which it is declared.
+func keyed(apis map[Key]*ownAPI) map[Key]*ownAPI {
+	for k, a := range apis {
+		a.Key = k
 	}
-	api.Key, api.Name = k, name
-	own[k] = &ownAPI{api, body}
-	return k
+	return apis
 }
 
 // NewRequest returns an empty request for a Kafka or kvorum-specific API key, or nil if the key is unknown.

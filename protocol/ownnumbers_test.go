@@ -47,15 +47,6 @@ func TestOwnKeysAreStable(t *testing.T) {
 	}
 }
 
-func TestDuplicateOwnKeyPanics(t *testing.T) {
-	defer func() {
-		if r, _ := recover().(string); !strings.Contains(r, "RestoreUser and Another have the same API key") {
-			t.Errorf("got panic %q, want one that names both APIs", r)
-		}
-	}()
-	declare(KeyRestoreUser, "Another", usualDocument, API{})
-}
-
 // TestOwnTags pins the numbers of the tagged fields. A new field needs a new key in the map, and the compiler rejects a duplicate key. Keep the key of a
 // removed field, with an empty value.
 func TestOwnTags(t *testing.T) {
