@@ -21,11 +21,11 @@ const size = 8
 // The assembly function shifted reads these: the address of the kernel's vDSO function, and a pointer to the offset in seconds.
 var (
 	kernels uintptr
-	seconds *byte
+	seconds *byte //nolint:unused // The linter does not read assembly.
 )
 
 // shifted is clock_gettime with C's calling convention.
-func shifted()
+func shifted() //nolint:unused // The linter does not read assembly.
 
 // shiftedPC returns the address of shifted.
 func shiftedPC() uintptr
