@@ -105,7 +105,7 @@ func (i *integrity) report(damage error) {
 // reset forgets the files of roles that have stopped.
 func (i *integrity) reset() {
 	select {
-	case <-i.found:
+	case <-i.found: //nolint:errcheck // The finding concerns files that are no longer open.
 	default:
 	}
 	i.files.Store(nil)

@@ -68,7 +68,7 @@ func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFu
 		}
 		err = n.diagnose(ctx, err)
 		select {
-		case <-ended:
+		case <-ended: //nolint:errcheck // The roles can only report a consequence of the failure.
 		case <-abandon:
 		}
 		return nil, err

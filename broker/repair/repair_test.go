@@ -235,7 +235,7 @@ func (r *replica) table() map[string]string {
 	aborted, err := r.log.AbortedTransactions(0, r.log.LogEnd())
 	must(r.t, err)
 	values, skipping, open := map[string]string{}, false, false
-	for v := range batch.All(r.content()) {
+	for v := range batch.AllValidated(r.content()) {
 		for len(aborted) > 0 && aborted[0].First <= v.LastOffset() {
 			aborted, skipping = aborted[1:], true
 		}
@@ -357,7 +357,7 @@ func TestSkipRecreatesTransactionMarkers(t *testing.T) {
 	_, err := p[0].Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{})
 	must(t, err)
 	var got []bool
-	for v := range batch.All(p[0].content()) {
+	for v := range batch.AllValidated(p[0].content()) {
 		if m, ok, _ := v.EndTxn(); ok && m.ProducerID == 7 {
 			got = append(got, m.Commit)
 		}

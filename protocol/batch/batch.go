@@ -128,6 +128,20 @@ func All(data []byte) iter.Seq2[View, error] {
 	}
 }
 
+// AllValidated is like All for batches that the caller has built or validated. It panics at an invalid one.
+func AllValidated(data []byte) iter.Seq[View] {
+	return func(yield func(View) bool) {
+		for v, err := range All(data) {
+			if err != nil {
+				panic("batch: " + err.Error())
+			}
+			if !yield(v) {
+				return
+			}
+		}
+	}
+}
+
 func (v View) validateHeader() error {
 	if v[offMagic] != magicV2 {
 		return fmt.Errorf("%w: magic %d at offset %d", ErrMagic, int8(v[offMagic]), v.BaseOffset())

@@ -62,7 +62,7 @@ func receiptFor(ev Request, d controller.Decision, resp kmsg.Response) *record.R
 
 // replay collects the receipts in committed batches, which the caller has validated.
 func (r *receipts) replay(batches []byte) {
-	for v := range batch.All(batches) {
+	for v := range batch.AllValidated(batches) {
 		if v.Control() {
 			continue
 		}

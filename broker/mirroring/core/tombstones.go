@@ -43,7 +43,7 @@ func (w *TombstoneWindow) Missed(l Log, records []byte, sourceStart kafka.Offset
 	}
 	next := max(l.LogEnd(), sourceStart)
 	var previous batch.View
-	for v := range batch.All(records) {
+	for v := range batch.AllValidated(records) {
 		sealBarrier := v.Barrier() && !v.Filler() && v.BaseOffset() == next
 		if v.EndOffset()-next > kafka.Offset(v.Count()) && !sealBarrier {
 			if previous == nil {

@@ -130,7 +130,7 @@ func TestMissingBatchCondemnsOnlyItsOffsets(t *testing.T) {
 	mustSucceed(t, x.d.setCleaned(x.d.partitions[part("t", 0)], 0))
 	x.stop()
 	var rest []byte
-	for v := range batch.All(x.read(segmentPath(12))) {
+	for v := range batch.AllValidated(x.read(segmentPath(12))) {
 		if v.BaseOffset() != 15 {
 			rest = append(rest, v...)
 		}

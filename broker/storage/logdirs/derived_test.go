@@ -402,7 +402,7 @@ func (x *ledger) repair(base kafka.Offset, intact []byte) {
 	mustSucceed(x.t, err)
 	defer r.Close()
 	for _, p := range r.Patches {
-		for v := range batch.All(intact) {
+		for v := range batch.AllValidated(intact) {
 			if p.Next <= v.BaseOffset() && v.BaseOffset() < p.To {
 				mustSucceed(x.t, p.Append(v))
 			}

@@ -229,7 +229,7 @@ func (r *replica) withBarrier(l core.Log, markers []byte) []byte {
 			return markers
 		}
 	}
-	for range batch.All(markers) {
+	for range batch.AllValidated(markers) {
 		end++
 	}
 	return batch.AppendBarrier(markers, end, r.w.epoch, sealingMs)
