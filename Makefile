@@ -59,7 +59,7 @@ torture:
 	KVORUM_TORTURE_BINARY=$(abspath $(BINARY)) KVORUM_TORTURE_PREVIOUS=$(abspath $(PREVIOUS)) KVORUM_TORTURE_PLAN=$(abspath $(PLAN)) \
 	go test -tags processes -count 1 -timeout 0 -v -run '^TestTorture$$' ./integration/torture
 
-# Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 17, Maven and three to four minutes.
+# Demonstrates a migration from ZooKeeper with real ZooKeeper and Apache Kafka 3.9.2 processes. Needs Java 25, Maven and three to four minutes.
 demo-migration:
 	KVORUM_DEMO=1 KVORUM_PEERS=required go test -tags processes -count 1 -timeout 30m -v -run 'TestDemo$$' ./integration/migration/zookeeper
 

@@ -1,7 +1,7 @@
 # Functions shared by the scripts in .ci. Source this file from the repository root, with strict mode enabled.
 
 # The linter's version is pinned, so that every machine reports the same findings.
-GOLANGCI_LINT=golangci-lint=2.12.2
+GOLANGCI_LINT=v2.16.0
 
 repository=$PWD
 binary=$repository/.cache/integration/kvorum
@@ -92,13 +92,9 @@ install() {
 install_conda() {
   local name missing=
   for name in $2; do command -v "$name" > /dev/null || [[ -x $user_cache/kvorum-$1/bin/$name ]] || missing=$name; done
-  [[ -z $missing ]] || create_conda "$1" "${@:3}"
-}
-
-# create_conda NAME PACKAGE... installs packages from conda-forge into the directory kvorum-NAME of the user's cache.
-create_conda() {
-  command -v micromamba > /dev/null || { echo "cannot install ${*:2}, because micromamba is not available: install micromamba first" >&2; return 1; }
-  micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:2}" > /dev/null
+  [[ -n $missing ]] || return 0
+  command -v micromamba > /dev/null || { echo "cannot install ${*:3}, because micromamba is not available: install micromamba first" >&2; return 1; }
+  micromamba create -y -q -p "$user_cache/kvorum-$1" --override-channels -c conda-forge "${@:3}" > /dev/null
 }
 
 # unpack_debian NAME PACKAGE... unpacks Debian packages into the directory kvorum-NAME of the user's cache, unless it exists. An installation would start their
@@ -144,10 +140,11 @@ tools() {
 # golangci ARGUMENT... runs the linters of .golangci.yml, which reports only new lines. A change can also cause a finding on an older line, such as a function
 # that has lost its last caller. The second command reports those from the cache of the first, except for the linters that older code need not satisfy.
 golangci() {
-  local name=${GOLANGCI_LINT/=/-} findings
-  local program=$user_cache/kvorum-$name/bin/golangci-lint
+  local program findings
+  # The linter understands only the Go releases up to the one that has built it.
+  program=$user_cache/kvorum-golangci-lint-$GOLANGCI_LINT-$(go env GOVERSION)/golangci-lint
   local -x GOGC=400 GOMEMLIMIT=6GiB
-  { [[ -x $program ]] || create_conda "$name" "$GOLANGCI_LINT"; } &&
+  { [[ -x $program ]] || GOBIN=${program%/*} go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$GOLANGCI_LINT"; } &&
   git cat-file -e "$(awk '$1 == "new-from-rev:" { print $2 }' .golangci.yml)" &&
   "$program" run "$@" &&
   findings=$("$program" run --new-from-rev= --issues-exit-code 0 --show-stats=false --output.text.print-issued-lines=false "$@") &&

@@ -101,10 +101,14 @@ func TestLagIsCompletedDuringFailover(t *testing.T) {
 	if _, err := groups.Describe(t.Context(), c, "billing"); err != nil { // The client caches this group's coordinator.
 		t.Fatal(err)
 	}
-	offline := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListOffsets}, Error: kerr.UnknownServerError, Times: 2})
+	failures := 0 // Faults are matched one at a time.
+	offline := cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.ListOffsets}, Error: kerr.UnknownServerError, Match: func(kmsg.Request) bool {
+		failures++
+		return failures <= 2
+	}})
 	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.FindCoordinator}, Error: kerr.CoordinatorNotAvailable, Match: func(r kmsg.Request) bool {
-		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "other")
-	}, Times: 1})
+		return slices.Contains(r.(*kmsg.FindCoordinatorRequest).CoordinatorKeys, "other") && failures < 2
+	}})
 	if groups, err := groups.Describe(t.Context(), c, "billing", "other"); len(groups) != 1 || groups[0].LagIncomplete || offline.Count() != 2 {
 		t.Errorf("after %d failed ListOffsets requests: got %+v, %v; want billing with its complete lag", offline.Count(), groups, err)
 	}

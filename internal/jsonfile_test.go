@@ -18,7 +18,7 @@ var results = map[string]string{
 	`{|"items":[|`:                     "line 2: unexpected end of JSON input",
 	`[]`:                               "line 1: top-level value: expected an object, found array",
 	`{"items":[|{"id":1},|]}`:          "line 2: JSON does not allow a comma before ']'",
-	`{"items":[|{"id":"1"}]}`:          "line 2: items.id: expected a 32-bit integer, found string",
+	`{"items":[|{"id":"1"}]}`:          "line 2: items.0.id: expected a 32-bit integer, found string",
 	`{|"items":true}`:                  "line 2: items: expected an array, found boolean",
 	`{"items":[|{"di":1}]}`:            `line 2: missing field "id"`,
 	`{"items":[|{"id":null}]}`:         `line 2: missing field "id"`,

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"sync"
@@ -303,7 +304,12 @@ func (c *conn) respond(r *Request, resp *Response) int {
 			panic("listener: handler for " + r.Key.String() + " returned a response for " + protocol.Key(resp.body.Key()).String())
 		}
 		resp.body.SetVersion(r.Version)
-		return c.write(protocol.AppendResponse(c.out[:0], r.CorrelationID, resp.body))
+		frame := protocol.AppendResponse(c.out[:0], r.CorrelationID, resp.body)
+		if frame == nil {
+			c.endLogged(HandlerFailed, fmt.Errorf("%s response: %w", r.Key, protocol.ErrFieldTooLong))
+			return 0
+		}
+		return c.write(frame)
 	}
 	if resp.raw == nil {
 		panic("listener: handler for " + r.Key.String() + " returned no response")

@@ -6,8 +6,10 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -273,14 +275,20 @@ func TestTheNextRequestIsAnsweredAfterOneWithoutReply(t *testing.T) {
 }
 
 func TestHandlerErrorCloses(t *testing.T) {
-	var ends *closes
-	l := start(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) {
-		h.Bind(63, func(context.Context, *Request) (Response, error) { return Response{}, errors.New("handler failed") })
-	})
-	c := dial(t, l)
-	c.send(heartbeat(1))
-	c.ended()
-	ends.want(t, HandlerFailed)
+	overlong := &kmsg.DescribeClusterResponse{ClusterID: strings.Repeat("x", math.MaxInt16+1)}
+	for name, handler := range map[string]Handler{
+		"error":           func(context.Context, *Request) (Response, error) { return Response{}, errors.New("handler failed") },
+		"overlong string": func(context.Context, *Request) (Response, error) { return Reply(overlong), nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			var ends *closes
+			l := start(t, func(c *Config) { ends = watch(c) }, func(h *protocol.Handlers[Handler]) { h.Bind(protocol.Key(kmsg.DescribeCluster), handler) })
+			c := dial(t, l)
+			c.send(kmsg.NewPtrDescribeClusterRequest())
+			c.ended()
+			ends.want(t, HandlerFailed)
+		})
+	}
 }
 
 func TestAPIVersions(t *testing.T) {

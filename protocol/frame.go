@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"math"
 
@@ -164,7 +165,7 @@ func Decode(frame []byte) (*Request, error) {
 // Response returns an empty response with the same API and version as r.
 func (r *Request) Response() kmsg.Response { return r.Body.ResponseKind() }
 
-// AppendRequest appends a complete request frame, including the length prefix, at body's version.
+// AppendRequest appends a complete request frame, including the length prefix, at body's version. It returns nil if a field is too long to encode.
 func AppendRequest(dst []byte, correlationID int32, clientID *string, body kmsg.Request) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -186,6 +187,7 @@ func AppendRequest(dst []byte, correlationID int32, clientID *string, body kmsg.
 }
 
 // AppendResponse appends a complete response frame, including the length prefix, at body's version. That version must match the request's.
+// It returns nil if a field is too long to encode.
 func AppendResponse(dst []byte, correlationID int32, body kmsg.Response) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0)
@@ -224,7 +226,14 @@ func appendResponseHeader(dst []byte, correlationID int32, key Key, flexible boo
 	return dst
 }
 
+// ErrFieldTooLong describes a message for which AppendRequest or AppendResponse has returned nil.
+var ErrFieldTooLong = errors.New("cannot encode the message, because it has a " + errLongText.Error())
+
+// putLength completes a frame. It passes on the nil with which kmsg rejects a body.
 func putLength(frame []byte, start int) []byte {
+	if frame == nil {
+		return nil
+	}
 	binary.BigEndian.PutUint32(frame[start:], frameLength(len(frame)-start-4))
 	return frame
 }

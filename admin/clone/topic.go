@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sort"
 	"strconv"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -232,11 +231,6 @@ func (t *Topic) read(ctx context.Context, to chan<- *kgo.Record, progress func(r
 	return records.Read(ctx, t.from, o, func(_ *kgo.FetchPartition, r *kgo.Record) error {
 		if seen[r.Partition]++; seen[r.Partition] <= t.at(r.Partition).There {
 			return nil
-		}
-		// franz-go converts timestamps to nanoseconds. An overflow leaves a fraction of a millisecond, which a stored timestamp cannot have.
-		if r.Timestamp.Nanosecond()%int(time.Millisecond) != 0 {
-			return fmt.Errorf("the timestamp at offset %d of partition %d is after April 2262, probably because it is not in milliseconds, "+
-				"and a copy would change it: use a mirror, which copies record batches unchanged", r.Offset, r.Partition)
 		}
 		select {
 		case to <- &kgo.Record{Partition: r.Partition, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: r.Timestamp}:

@@ -96,7 +96,7 @@ func (c *Cluster) FetchOffsets(ctx context.Context, group string) (kadm.OffsetRe
 	return rawgroups.FetchOffsets(ctx, c.conn, group)
 }
 
-// Lag describes classic groups with their lag. An error that affects only some groups is set in their results.
+// Lag describes classic and consumer groups with their lag. An error that affects only some groups is set in their results.
 func (c *Cluster) Lag(ctx context.Context, names ...string) (kadm.DescribedGroupLags, error) {
 	return rawgroups.Lags(ctx, c.conn, names)
 }

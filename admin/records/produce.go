@@ -355,7 +355,7 @@ func (w *producer) explain(r *kgo.Record, err error) error {
 func read(ctx context.Context, next func() (*kgo.Record, error), queue chan<- *kgo.Record) error {
 	defer close(queue)
 	for {
-		r, err := nextEncodable(next)
+		r, err := next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -368,14 +368,4 @@ func read(ctx context.Context, next func() (*kgo.Record, error), queue chan<- *k
 			return nil
 		}
 	}
-}
-
-// nextEncodable calls next, and rejects a timestamp that franz-go would change. The library converts timestamps to nanoseconds, which overflow in 2262.
-func nextEncodable(next func() (*kgo.Record, error)) (*kgo.Record, error) {
-	r, err := next()
-	if err == nil && !r.Timestamp.IsZero() && !time.Unix(0, r.Timestamp.UnixNano()).Equal(r.Timestamp) {
-		return nil, fmt.Errorf("cannot produce timestamp %d: in Unix milliseconds it is in the year %d, and the supported range is 1678 to April 2262",
-			r.Timestamp.UnixMilli(), r.Timestamp.UTC().Year())
-	}
-	return r, err
 }

@@ -24,7 +24,7 @@ func CheckWrite(ctx context.Context, cl connection.Cluster, p *Produce, next fun
 	}
 	known := map[string]bool{}
 	for {
-		r, err := nextEncodable(next)
+		r, err := next()
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil

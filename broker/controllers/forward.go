@@ -58,8 +58,12 @@ func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from
 			return result, nil
 		}
 	}
+	frame := protocol.AppendRequest(nil, r.CorrelationID, r.ClientID, r.Body)
+	if frame == nil {
+		return nil, errcode.New(errcode.InvalidRequest, "%v", protocol.ErrFieldTooLong)
+	}
 	env := kmsg.NewPtrEnvelopeRequest()
-	env.RequestData = protocol.AppendRequest(nil, r.CorrelationID, r.ClientID, r.Body)[4:]
+	env.RequestData = frame[4:]
 	env.RequestPrincipal = protocol.AppendPrincipal(nil, principal)
 	env.ClientHostAddress = from.AsSlice()
 	env.UnknownTags.Set(owntag.ForwardID, r.ForwardID[:])

@@ -8,7 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+
+	"kvorum/cmd/kvorum/internal/cli"
 )
 
 var updateReference = flag.Bool("update", false, "write docs/reference/commands.md")
@@ -18,9 +19,6 @@ const referenceIntroduction = `# Command reference
 This page is generated from the output of ` + "`--help`" + ` by ` + "`go test ./cmd/kvorum -run TestCommandReference -update`" + `.
 [Using the command line](cli.md) explains connection flags, output formats and exit statuses, and lists commands by task.
 `
-
-// referenceWidth is the column at which flag descriptions are wrapped.
-const referenceWidth = 140
 
 func TestCommandReferenceIsCurrent(t *testing.T) {
 	t.Parallel()
@@ -66,7 +64,7 @@ func writeCommandSection(page *strings.Builder, c *cobra.Command, level string) 
 	if c.Example != "" {
 		help = append(help, "Examples:\n"+strings.TrimRight(c.Example, "\n"))
 	}
-	if usages := flagUsages(c.LocalFlags()); usages != "" {
+	if usages := cli.FlagList(c.LocalFlags()); usages != "" {
 		help = append(help, "Flags:\n"+usages)
 	}
 	if len(help) > 0 {
@@ -97,8 +95,4 @@ func visibleSubcommands(c *cobra.Command) []*cobra.Command {
 		}
 	}
 	return visible
-}
-
-func flagUsages(flags *pflag.FlagSet) string {
-	return strings.TrimRight(flags.FlagUsagesWrapped(referenceWidth), "\n")
 }

@@ -39,5 +39,9 @@ func TestTimestampsInOtherUnitsChangeNoRecords(t *testing.T) {
 	if resp, err := req.RequestWith(t.Context(), client); err != nil || resp.Topics[0].Partitions[0].ErrorCode != 0 {
 		t.Fatalf("got %+v, %v", resp, err)
 	}
-	prints(t, exit.Failure, "offset 1 of partition 0 is after April 2262", at("topic clone events copy")...)
+	if r := kvorumReads(t, "9999999999999,c\n", at(`topic produce events -f %d,%v\n`)...); r.code != exit.OK {
+		t.Errorf("a timestamp that overflows in nanoseconds: got %+v", r)
+	}
+	prints(t, exit.OK, "", at("topic clone events copy")...)
+	prints(t, exit.OK, "1700000000,a;1700000000123456,b;9999999999999,c;", at("topic consume copy -o start:end -f %d,%v;")...)
 }

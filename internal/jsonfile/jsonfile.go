@@ -62,13 +62,13 @@ func explainSyntax(text []byte, err *json.SyntaxError) (line int, reason string)
 	}
 	at, reason := max(err.Offset-1, 0), err.Error()
 	before := bytes.TrimRight(text[:at], space)
-	switch r, _ := utf8.DecodeRune(text[at:]); {
+	switch r, _ := utf8.DecodeLastRune(text[:err.Offset]); {
 	case strings.HasPrefix(reason, "unexpected end"):
 	case (r == ']' || r == '}') && bytes.HasSuffix(before, []byte(",")):
 		at, reason = int64(len(before)), fmt.Sprintf("JSON does not allow a comma before %q", r)
 	case r == '/' || r == '#':
 		reason += "; JSON does not allow comments"
-	case r > unicode.MaxASCII: // Package json would report only the first byte, as another character.
+	case r > unicode.MaxASCII:
 		reason = fmt.Sprintf("invalid character %q; JSON requires ASCII quotation marks and spaces", r)
 	}
 	return lineAt(text, at), reason

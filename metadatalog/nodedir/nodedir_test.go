@@ -47,13 +47,13 @@ func TestParseApacheKafkaMeta(t *testing.T) {
 
 func TestMetaErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"version=2\nnode.id=1\ncluster.id=x":                                      "newer",
-		"version=x":                                                               "not a number",
-		"version=1\nnode.id=1":                                                    "cluster.id",
-		"version=1\ncluster.id=x":                                                 "node.id",
-		"version=1\ncluster.id=x\nnode.id=-4":                                     "not a non-negative integer",
-		"version=1\ncluster.id=x\nnode.id=99999999999":                            "not a non-negative integer",
-		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=zz":                     "directory.id",
+		"version=2\nnode.id=1\ncluster.id=x":                  "newer",
+		"version=x":                                           "not a number",
+		"version=1\nnode.id=1":                                "cluster.id",
+		"version=1\ncluster.id=x":                             "node.id",
+		"version=1\ncluster.id=x\nnode.id=-4":                 "not a non-negative integer",
+		"version=1\ncluster.id=x\nnode.id=99999999999":        "not a non-negative integer",
+		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=zz": "directory.id",
 		"version=1\ncluster.id=x\nnode.id=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ": "reserved",
 		"junk":     "line 1",
 		"":         "corrupt",

@@ -114,7 +114,7 @@ func zstdBlocks(src []byte, at int64) (end, inflated int64, err error) {
 	}
 }
 
-// zstdEncoders holds one encoder for each level of the library. Each serves up to GOMAXPROCS goroutines concurrently. Other callers wait.
+// zstdEncoders holds one encoder for each level that kvorum uses. Each serves up to GOMAXPROCS goroutines concurrently. Other callers wait.
 var zstdEncoders = [...]func() *zstd.Encoder{
 	zstd.SpeedFastest:           newZstdEncoder(zstd.SpeedFastest),
 	zstd.SpeedDefault:           newZstdEncoder(zstd.SpeedDefault),
@@ -137,5 +137,6 @@ func appendZstd(dst, src []byte, level int) []byte {
 	if level == DefaultLevel {
 		level = 3
 	}
-	return zstdEncoders[zstd.EncoderLevelFromZstd(level)]().EncodeAll(src, dst)
+	// The library's higher levels are many times slower, and a produce request waits for the result.
+	return zstdEncoders[min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)]().EncodeAll(src, dst)
 }

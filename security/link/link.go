@@ -240,6 +240,9 @@ func (c *Conn) exchangeInterruptible(ctx, interrupt context.Context, req kmsg.Re
 func (c *Conn) roundTrip(interrupt context.Context, socket io.ReadWriter, req kmsg.Request) (kmsg.Response, error) {
 	c.correlation++
 	c.out = protocol.AppendRequest(c.out[:0], c.correlation, &c.options.ClientID, req)
+	if c.out == nil {
+		return nil, protocol.ErrFieldTooLong
+	}
 	if _, err := socket.Write(c.out); err != nil {
 		return nil, err
 	}

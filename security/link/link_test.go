@@ -111,6 +111,13 @@ func cluster(ctx context.Context, c *Conn) (string, error) {
 	return resp.(*kmsg.DescribeClusterResponse).ClusterID, nil
 }
 
+func TestOverlongStringInARequestIsAnError(t *testing.T) {
+	conn := open(t, serve(t, func(conn net.Conn) { receive(conn) }), options())
+	if _, err := conn.Do(t.Context(), &kmsg.DescribeGroupsRequest{Groups: []string{strings.Repeat("x", 1<<15)}}); !errors.Is(err, protocol.ErrFieldTooLong) {
+		t.Errorf("got %v, want %v", err, protocol.ErrFieldTooLong)
+	}
+}
+
 // TestBadResponsesAreErrors checks that consecutive valid responses are accepted however they are fragmented. An invalid response must promptly cause
 // a descriptive error, without allocating its declared size.
 func TestBadResponsesAreErrors(t *testing.T) {

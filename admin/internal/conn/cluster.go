@@ -122,7 +122,7 @@ func (a Access) addresses() []string {
 // Options returns the options that all franz-go clients share.
 func (a Access) Options(more ...kgo.Opt) []kgo.Opt {
 	return slices.Concat([]kgo.Opt{
-		kgo.SeedBrokers(a.addresses()...), kgo.ClientID(ClientID), kgo.RetryTimeout(a.Timeout),
+		kgo.SeedBrokers(a.addresses()...), kgo.ClientID(ClientID), kgo.RetryTimeoutFn(a.retryTimeout),
 		// A repeated request must see a newly created topic immediately.
 		kgo.MetadataMinAge(100 * time.Millisecond),
 	}, a.ConnectOptions(), a.Liveness.clientOptions(), more)

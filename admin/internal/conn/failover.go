@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,9 +22,21 @@ import (
 // A broker that is still registered after that time is usually running, and unreachable only from this client.
 const failoverTimeout = 12 * time.Second
 
+// splitRetryTimeout limits franz-go's own retries of a request that it splits among coordinators. The library returns no part of the result until it has
+// given up on every coordinator, so an offline one would otherwise use up the time that the other groups need.
+const splitRetryTimeout = time.Second
+
+// retryTimeout returns how long franz-go repeats the requests of an API.
+func (a Access) retryTimeout(key int16) time.Duration {
+	switch kmsg.Key(key) {
+	case kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe, kmsg.DeleteGroups, kmsg.DescribeTransactions:
+		return min(cmp.Or(a.Timeout, splitRetryTimeout), splitRetryTimeout)
+	}
+	return a.Timeout
+}
+
 // AwaitFailover is like Retry for a request to group or transaction coordinators. If a coordinator is unavailable, it also retries until the
-// coordinator returns or another broker takes over, for a limited time. franz-go does not do that for the requests that it splits among
-// coordinators, and it uses a cached coordinator until a Metadata response omits that broker.
+// coordinator returns or another broker takes over, for a limited time.
 func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Context) (T, error), retriable ...error) (T, error) {
 	attempt := func(ctx context.Context) (resp T, err error) {
 		for range lookupAttempts {
@@ -58,8 +71,8 @@ func AwaitFailover[T any](ctx context.Context, c *Cluster, send func(context.Con
 	return resp, err
 }
 
-// lookupAttempts limits the immediate attempts to find coordinators. franz-go sends FindCoordinator only once, to the next broker in turn, so a dead
-// broker would otherwise fail the requests for all coordinators.
+// lookupAttempts limits the immediate attempts to find coordinators. franz-go sends FindCoordinator to the next broker in turn, and does not repeat it
+// after a connection timeout, so a dead broker would otherwise fail the requests for all coordinators.
 const lookupAttempts = 3
 
 // lookupFailed reports whether a part of a request has no coordinator, because the broker that received FindCoordinator is unreachable.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,7 +17,7 @@ import (
 // ErrLookupDenied is the error of groups.Delete for a group that the principal may not even describe.
 var ErrLookupDenied = fmt.Errorf("find the coordinator: %w", kerr.GroupAuthorizationFailed)
 
-// Lags describes classic groups with their lag. An error that affects only some groups is set in their results.
+// Lags describes classic and consumer groups with their lag. An error that affects only some groups is set in their results.
 func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedGroupLags, error) {
 	type attempt struct {
 		lags kadm.DescribedGroupLags
@@ -26,7 +25,7 @@ func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedG
 	}
 	// Per-group errors can trigger a retry, but do not fail the whole call.
 	last, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (attempt, error) {
-		lags, err := c.Admin.Lag(ctx, slices.Clone(names)...) // Lag reorders its arguments
+		lags, err := c.Admin.Lag(ctx, names...)
 		all := err
 		for _, l := range lags {
 			all = errors.Join(all, l.Error())

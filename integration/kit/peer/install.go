@@ -9,7 +9,7 @@ import (
 )
 
 // confluentKafka is the pip requirement for the Python package that bundles librdkafka.
-const confluentKafka = "confluent-kafka==2.16.1"
+const confluentKafka = "confluent-kafka==2.16.2"
 
 // Installed returns a directory in the user's cache, which make populates on first use. See [testinstall.Cached].
 func Installed(name string, tools []string, make func(dir string) error) (string, error) {

@@ -128,7 +128,7 @@ func build(t testing.TB, v Version) (*Kit, error) {
 func lockHome() (home string, unlock func(), err error) {
 	for _, tool := range []string{"java", "javac"} {
 		if _, err := exec.LookPath(tool); err != nil {
-			return "", nil, fmt.Errorf("%s is not installed: install a JDK, version 17 or later", tool)
+			return "", nil, fmt.Errorf("%s is not installed: install a JDK, version 25 or later", tool)
 		}
 	}
 	if home = os.Getenv("KVORUM_PEERS_HOME"); home == "" {

@@ -24,8 +24,7 @@ const (
 )
 
 const (
-	// azurite is the last release that supports Node.js 20.
-	azurite = "azurite@3.35.0"
+	azurite = "azurite@3.38.0"
 	// startTimeout allows for a busy machine.
 	startTimeout = 2 * time.Minute
 )

@@ -45,7 +45,7 @@ func codeBlocks(t *testing.T, file string) map[string][]string {
 func runExample(t *testing.T, source string, directives []string) {
 	t.Helper()
 	dir := t.TempDir()
-	for name, text := range map[string]string{"orders_test.go": source, "go.mod": "module orders\n\ngo 1.26.0\n\n" + strings.Join(directives, "\n")} {
+	for name, text := range map[string]string{"orders_test.go": source, "go.mod": "module orders\n\ngo 1.27.0\n\n" + strings.Join(directives, "\n")} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o666); err != nil {
 			t.Fatal(err)
 		}

@@ -1,9 +1,11 @@
 package core
 
 import (
+	"bytes"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -39,12 +41,22 @@ func groupRecord(assignment []byte, members ...string) logcore.Record {
 	for _, id := range members {
 		g.add(&member{id: id, sessionTimeoutMs: 10_000, protocols: []protocol{{name, subscription("t")}}, assignment: assignment})
 	}
-	return g.record()
+	r := g.record()
+	r.Value = widen(r.Value)
+	return r
+}
+
+// overlong stands for a member ID that widen makes longer than a record allows.
+const overlong = "overlong"
+
+// widen returns an encoded key or value as earlier releases wrote it, with a length that has overflowed. The encoders reject such a string.
+func widen(encoded []byte) []byte {
+	id := memberID(strings.Repeat("x", maxString), [16]byte{})
+	return bytes.ReplaceAll(encoded, kbin.AppendString(nil, overlong), append(kbin.AppendUint16(nil, uint16(len(id))), id...))
 }
 
 func TestLogsThatEarlierReleasesCouldNotLoadAreLoaded(t *testing.T) {
-	overlong := memberID(strings.Repeat("x", maxString), [16]byte{})
-	consumerMember := kind.Key{Type: 5, Group: "g", Part: overlong}.Append(nil)
+	consumerMember := widen(kind.Key{Type: 5, Group: "g", Part: overlong}.Append(nil))
 	for name, c := range map[string]struct {
 		record           logcore.Record
 		members, repairs int
@@ -74,11 +86,11 @@ func TestLogsThatEarlierReleasesCouldNotLoadAreLoaded(t *testing.T) {
 
 func TestRepairRejectsOtherDefects(t *testing.T) {
 	intact := groupRecord(nil, "short")
-	overlong := groupRecord(nil, memberID(strings.Repeat("x", maxString), [16]byte{}))
+	long := groupRecord(nil, overlong)
 	for name, r := range map[string]logcore.Record{
 		"truncated":              {Key: intact.Key, Value: intact.Value[:len(intact.Value)-1]},
-		"overlong and truncated": {Key: overlong.Key, Value: overlong.Value[:len(overlong.Value)-1]},
-		"newer version":          {Key: overlong.Key, Value: append([]byte{0, 9}, overlong.Value[2:]...)},
+		"overlong and truncated": {Key: long.Key, Value: long.Value[:len(long.Value)-1]},
+		"newer version":          {Key: long.Key, Value: append([]byte{0, 9}, long.Value[2:]...)},
 		"no key":                 {},
 	} {
 		if _, ok := NewState().Repair(r); ok {

@@ -38,8 +38,8 @@ func help(cmd *cobra.Command) string {
 		others = "Other commands"
 	}
 	add(others, commandList(cmd, ""))
-	add("Flags", flagList(cmd.LocalFlags()))
-	add("Global Flags", flagList(cmd.InheritedFlags()))
+	add("Flags", FlagList(cmd.LocalFlags()))
+	add("Global Flags", FlagList(cmd.InheritedFlags()))
 	if cmd.HasAvailableSubCommands() {
 		sections = append(sections, wrapText(fmt.Sprintf("Run `%s COMMAND --help` for more information about a command.", cmd.CommandPath())))
 	}
@@ -70,7 +70,8 @@ func commandList(cmd *cobra.Command, groupID string) string {
 // does not squeeze all the descriptions.
 const maxFlagColumn = 36
 
-func flagList(flags *pflag.FlagSet) string {
+// FlagList describes the visible flags, as --help shows them.
+func FlagList(flags *pflag.FlagSet) string {
 	var names, descriptions []string
 	column := 0
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -83,7 +84,7 @@ func flagList(flags *pflag.FlagSet) string {
 		line := one.FlagUsages()
 		start := strings.Index(line, "--")
 		name, description, _ := strings.Cut(line[start:], "   ")
-		name = line[:start] + name + "  "
+		name = line[:start] + strings.TrimSuffix(name, "[=true|false]") + "  " // A switch needs no value.
 		if len(name) <= maxFlagColumn {
 			column = max(column, len(name))
 		}

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strconv"
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -82,13 +82,14 @@ func ExplainFlag(cmd *cobra.Command, err error) error {
 // expectedValue describes the kind of value that a flag expects.
 func expectedValue(e *pflag.InvalidValueError) string {
 	switch kind := e.GetFlag().Value.Type(); {
-	case errors.Is(e, strconv.ErrRange):
-		return "value out of range"
 	case kind == "duration":
 		return "expected a duration with a unit, such as 500ms, 30s or 2m"
 	case strings.HasSuffix(kind, "Slice"):
 		return "expected comma-separated integers"
 	case strings.HasPrefix(kind, "int"), strings.HasPrefix(kind, "uint"):
+		if _, integer := new(big.Int).SetString(e.GetValue(), 0); integer {
+			return "value out of range"
+		}
 		return "expected an integer"
 	case kind == "bool":
 		return "expected true or false"

@@ -15,7 +15,7 @@ func TestWhiteSpaceAfterJSONIsNotARecord(t *testing.T) {
 		{`%v{json}\n`, "{}\n\n", `={} EOF`},
 		{`%k %v{json}`, "a {}\nb []\n", `a={} b=[] EOF`},
 		{`%v{json}`, "{}\n{\nx}\n\n", `={} line 3: invalid input 'x'`},
-		{`%v{json}`, "{}\n{", `={} line 3: unexpected end of JSON input`},
+		{`%v{json}`, "{}\n{", `={} line 3: unexpected EOF`},
 		{`%v\n`, " a\n\n", `= a = EOF`},
 	} {
 		in, err := newRecordInput(strings.NewReader(c.input), c.format, false, inputLimit(1))

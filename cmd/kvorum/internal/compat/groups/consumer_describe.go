@@ -44,17 +44,24 @@ func (t *groupsTool) described(ctx context.Context, names []string) ([]shownGrou
 	if err != nil {
 		return nil, err
 	}
+	// A broker without the consumer protocol fails this request, and has only the classic groups that Lag has described.
+	newer, _ := kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (kadm.DescribedConsumerGroups, error) {
+		return t.Admin.DescribeConsumerGroups(ctx, names...)
+	})
 	var groups []shownGroup
 	for _, l := range lags.Sorted() {
 		g := classicGroup(l)
-		if l.State == "Dead" || errors.Is(l.Error(), kerr.GroupIDNotFound) {
-			newer, err := t.consumerGroup(ctx, l.Group)
-			var rejected *kerr.Error
-			switch {
-			case err == nil:
-				g = newer
-			case errors.As(err, &rejected) && rejected != kerr.GroupIDNotFound && rejected != kerr.UnsupportedVersion:
-				g.DescribeErr = rejected
+		switch d, found := newer[l.Group]; {
+		case !found, errors.Is(d.Err, kerr.GroupIDNotFound):
+		case errors.Is(d.Err, kerr.UnsupportedVersion):
+			if errors.Is(g.DescribeErr, kerr.UnsupportedVersion) { // Lag has tried the consumer protocol for a group that does not exist.
+				g.DescribeErr = kerr.GroupIDNotFound
+			}
+		case d.Err != nil:
+			g.DescribeErr = d.Err
+		default:
+			if g, err = t.consumerGroup(ctx, &d); err != nil {
+				g.Group, g.DescribeErr = l.Group, err
 			}
 		}
 		groups = append(groups, g)
@@ -77,21 +84,14 @@ func classicGroup(l kadm.DescribedGroupLag) shownGroup {
 	return g
 }
 
-// consumerGroup describes a group that uses the KIP-848 consumer protocol, which DescribeGroups does not support.
-func (t *groupsTool) consumerGroup(ctx context.Context, name string) (shownGroup, error) {
-	found, err := kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (kadm.DescribedConsumerGroups, error) {
-		return t.Admin.DescribeConsumerGroups(ctx, name)
-	})
-	if err = cmp.Or(err, found.Error()); err != nil {
-		return shownGroup{}, err
-	}
-	committed, err := t.Cluster.FetchOffsets(ctx, name)
+// consumerGroup adds the offsets to a group that uses the KIP-848 consumer protocol.
+func (t *groupsTool) consumerGroup(ctx context.Context, d *kadm.DescribedConsumerGroup) (shownGroup, error) {
+	committed, err := t.Cluster.FetchOffsets(ctx, d.Group)
 	if err != nil {
 		return shownGroup{}, err
 	}
-	d := found[name]
 	g := shownGroup{epoch: strconv.Itoa(int(d.Epoch)), targetEpoch: strconv.Itoa(int(d.AssignmentEpoch))}
-	g.Group, g.Coordinator, g.State, g.Protocol, g.Lag = name, d.Coordinator, d.State, d.AssignorName, kadm.GroupLag{}
+	g.Group, g.Coordinator, g.State, g.Protocol, g.Lag = d.Group, d.Coordinator, d.State, d.AssignorName, kadm.GroupLag{}
 	all := committed.Partitions()
 	all.Merge(d.AssignedPartitions())
 	var ends kadm.ListedOffsets
