@@ -93,6 +93,18 @@ func TestUnavailableCoordinatorDoesNotHideOtherGroups(t *testing.T) {
 	}
 }
 
+func TestDeletionWaitsForACoordinatorThatLoads(t *testing.T) {
+	t.Parallel()
+	cluster := startWithConsumerGroup(t)
+	loaded := time.Now().Add(1500 * time.Millisecond)
+	cluster.Inject(kvorumtest.Fault{Requests: []kmsg.Key{kmsg.DeleteGroups}, Error: kerr.CoordinatorLoadInProgress, Match: func(kmsg.Request) bool {
+		return time.Now().Before(loaded)
+	}})
+	if err := groups.Delete(t.Context(), connectTo(t, cluster), "billing"); !errors.Is(err, kerr.NonEmptyGroup) {
+		t.Errorf("got %v, want the response of the loaded coordinator", err)
+	}
+}
+
 // TestLagIsCompletedDuringFailover checks a group whose partition has no leader at first, as when one broker was its leader and another group's coordinator.
 func TestLagIsCompletedDuringFailover(t *testing.T) {
 	t.Parallel()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/rawgroups"
 	"kvorum/admin/internal/topicpart"
 )
 
@@ -187,14 +188,8 @@ func describeNewer(ctx context.Context, coordinator *kgo.Broker, all description
 		if err := describe(ctx, coordinator, names, all); err != nil {
 			all.fail(names, err)
 		}
-		all.fail(all.names(func(d *description) bool { return isUnsupported(d.err) }), kerr.GroupIDNotFound)
+		all.fail(all.names(func(d *description) bool { return rawgroups.IsUnsupported(d.err) }), kerr.GroupIDNotFound)
 	}
-}
-
-// isUnsupported reports whether err shows that the coordinator does not support a group type. It matches the text of franz-go's error for an API that
-// the broker lacks, because franz-go does not export that error.
-func isUnsupported(err error) bool {
-	return errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "broker is too old")
 }
 
 func describeConsumers(ctx context.Context, coordinator *kgo.Broker, names []string, all descriptions) error {

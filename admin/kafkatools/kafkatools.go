@@ -96,6 +96,11 @@ func (c *Cluster) FetchOffsets(ctx context.Context, group string) (kadm.OffsetRe
 	return rawgroups.FetchOffsets(ctx, c.conn, group)
 }
 
+// ConsumerGroups describes the groups among names that use the consumer protocol (KIP-848).
+func (c *Cluster) ConsumerGroups(ctx context.Context, names ...string) (kadm.DescribedConsumerGroups, error) {
+	return rawgroups.ConsumerGroups(ctx, c.conn, names)
+}
+
 // Lag describes classic and consumer groups with their lag. An error that affects only some groups is set in their results.
 func (c *Cluster) Lag(ctx context.Context, names ...string) (kadm.DescribedGroupLags, error) {
 	return rawgroups.Lags(ctx, c.conn, names)

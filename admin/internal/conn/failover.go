@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,15 +21,14 @@ import (
 // A broker that is still registered after that time is usually running, and unreachable only from this client.
 const failoverTimeout = 12 * time.Second
 
-// splitRetryTimeout limits franz-go's own retries of a request that it splits among coordinators. The library returns no part of the result until it has
-// given up on every coordinator, so an offline one would otherwise use up the time that the other groups need.
-const splitRetryTimeout = time.Second
-
-// retryTimeout returns how long franz-go repeats the requests of an API.
+// retryTimeout returns how long franz-go repeats the requests of an API. If it splits a request among coordinators, it returns no part of the result until
+// it has given up on every one of them, so an offline coordinator must not use up the time that the others need.
 func (a Access) retryTimeout(key int16) time.Duration {
 	switch kmsg.Key(key) {
-	case kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe, kmsg.DeleteGroups, kmsg.DescribeTransactions:
-		return min(cmp.Or(a.Timeout, splitRetryTimeout), splitRetryTimeout)
+	case kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe: // Their callers repeat them for each group whose coordinator is unavailable.
+		return time.Second
+	case kmsg.DeleteGroups, kmsg.DescribeTransactions:
+		return a.Timeout / 2
 	}
 	return a.Timeout
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,12 +29,36 @@ func Lags(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedG
 	last, _ := conn.AwaitFailover(ctx, c, func(ctx context.Context) (attempt, error) {
 		lags, err := c.Admin.Lag(ctx, names...)
 		all := err
-		for _, l := range lags {
+		for name, l := range lags {
+			if IsUnsupported(l.DescribeErr) { // Lag has tried the consumer protocol for a group that is not a classic group.
+				l.DescribeErr = kerr.GroupIDNotFound
+				lags[name] = l
+			}
 			all = errors.Join(all, l.Error())
 		}
 		return attempt{lags, err}, all
 	})
 	return last.lags, last.err
+}
+
+// IsUnsupported reports whether err shows that the coordinator does not support a group type. It matches the text of franz-go's error for an API that
+// the broker lacks, because franz-go does not export that error.
+func IsUnsupported(err error) bool {
+	return errors.Is(err, kerr.UnsupportedVersion) || err != nil && strings.Contains(err.Error(), "broker is too old")
+}
+
+// ConsumerGroups describes the groups among names that use the consumer protocol (KIP-848). It fails if the protocol of a group remains unknown.
+func ConsumerGroups(ctx context.Context, c *conn.Cluster, names []string) (kadm.DescribedConsumerGroups, error) {
+	return conn.AwaitFailover(ctx, c, func(ctx context.Context) (kadm.DescribedConsumerGroups, error) {
+		found, err := c.Admin.DescribeConsumerGroups(ctx, names...)
+		if IsUnsupported(err) {
+			err = nil
+		}
+		maps.DeleteFunc(found, func(_ string, g kadm.DescribedConsumerGroup) bool {
+			return errors.Is(g.Err, kerr.GroupIDNotFound) || IsUnsupported(g.Err)
+		})
+		return found, errors.Join(err, found.Error())
+	})
 }
 
 // ListReachable lists the groups of all brokers. Unlike groups.List, it does not wait for an unreachable broker, and returns the other brokers' groups with the

@@ -3,7 +3,6 @@ package groups
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,10 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"kvorum/admin/groups"
-	"kvorum/admin/kafkatools"
 	"kvorum/cmd/kvorum/internal/compat/java"
 	"kvorum/cmd/kvorum/internal/output"
 )
@@ -44,22 +41,18 @@ func (t *groupsTool) described(ctx context.Context, names []string) ([]shownGrou
 	if err != nil {
 		return nil, err
 	}
-	// A broker without the consumer protocol fails this request, and has only the classic groups that Lag has described.
-	newer, _ := kafkatools.AwaitFailover(ctx, t.Cluster, func(ctx context.Context) (kadm.DescribedConsumerGroups, error) {
-		return t.Admin.DescribeConsumerGroups(ctx, names...)
-	})
+	// Lag does not tell the protocol of a group. Before Apache Kafka 4.0, it also shows a group with the consumer protocol as dead.
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return lags[name].DescribeErr != nil })
+	var newer kadm.DescribedConsumerGroups
+	if len(names) > 0 {
+		if newer, err = t.Cluster.ConsumerGroups(ctx, names...); err != nil {
+			return nil, err
+		}
+	}
 	var groups []shownGroup
 	for _, l := range lags.Sorted() {
 		g := classicGroup(l)
-		switch d, found := newer[l.Group]; {
-		case !found, errors.Is(d.Err, kerr.GroupIDNotFound):
-		case errors.Is(d.Err, kerr.UnsupportedVersion):
-			if errors.Is(g.DescribeErr, kerr.UnsupportedVersion) { // Lag has tried the consumer protocol for a group that does not exist.
-				g.DescribeErr = kerr.GroupIDNotFound
-			}
-		case d.Err != nil:
-			g.DescribeErr = d.Err
-		default:
+		if d, found := newer[l.Group]; found {
 			if g, err = t.consumerGroup(ctx, &d); err != nil {
 				g.Group, g.DescribeErr = l.Group, err
 			}
