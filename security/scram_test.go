@@ -22,7 +22,10 @@ func TestScramAgainstAnotherLibrary(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := client.GetStoredCredentials(scram.KeyFactors{Salt: string(salt), Iters: 8192})
+		want, err := client.GetStoredCredentialsWithError(scram.KeyFactors{Salt: string(salt), Iters: 8192})
+		if err != nil {
+			t.Fatal(err)
+		}
 		if !bytes.Equal(got.StoredKey, want.StoredKey) || !bytes.Equal(got.ServerKey, want.ServerKey) {
 			t.Errorf("%s: got %x %x, want %x %x", ScramMechanismName(mechanism), got.StoredKey, got.ServerKey, want.StoredKey, want.ServerKey)
 		}
