@@ -33,3 +33,18 @@ func (c *Controller) DemotedBrokers() (all []problem.Problem) {
 	}
 	return all
 }
+
+// DuplicateBrokers reports the broker IDs that two processes claim. Only the active controller reports them. Safe for concurrent use.
+func (c *Controller) DuplicateBrokers() (all []problem.Problem) {
+	rivals := c.State().Rivals
+	for _, id := range slices.Sorted(maps.Keys(rivals)) {
+		all = append(all, problem.Problem{
+			Kind:    problem.DuplicateBroker,
+			Summary: fmt.Sprintf("another process, on %s, is trying to register as broker %d, which is running", rivals[id], id),
+			Impact:  "that process takes over as soon as the registered one stops; either may have an outdated copy of the partitions",
+			Remedy:  "stop the process with the wrong node.id or the copied directory, and keep its files",
+			Brokers: []int32{int32(id)},
+		})
+	}
+	return all
+}

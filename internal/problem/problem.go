@@ -42,6 +42,8 @@ const (
 	BrokerUnreachable Kind = "broker-unreachable"
 	// BrokerDemoted is a broker from which the controller has moved leadership because of a disk or network fault.
 	BrokerDemoted Kind = "broker-demoted"
+	// DuplicateBroker is a broker ID that two running processes claim.
+	DuplicateBroker Kind = "duplicate-broker"
 	// BalancerStuck is a balancer in auto mode that has work and makes no progress.
 	BalancerStuck Kind = "balancer-stuck"
 	// DecommissionStuck is a broker decommission that makes no progress.

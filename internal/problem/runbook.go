@@ -27,6 +27,7 @@ var runbooks = map[Kind]string{
 	DiskStalled:           "docs/operate/repair.md#stalled-disk",
 	BrokerUnreachable:     "docs/operate/runbooks.md#network-fault",
 	BrokerDemoted:         "docs/operate/failover.md#demotion",
+	DuplicateBroker:       "docs/operate/runbooks.md#duplicate-broker-id",
 
 	// Controllers
 	MetadataDiverged:      "docs/operate/repair.md#controllers-were-restored-from-an-old-copy",

@@ -142,6 +142,7 @@ type Core struct {
 	failover   failover
 	alarms     falseAlarms
 	recoveries recoveries
+	rivals     rivals
 	balancer   *balancer.Balancer
 	balanced   *balancer.View // the view in the last published state
 	memo       controller.Memo
@@ -308,6 +309,7 @@ func (c *Core) State() *State {
 		KRaftVersion:   c.kraft,
 		CommittedBytes: c.committedBytes,
 		SilentReplicas: c.recoveries.silent,
+		Rivals:         c.rivals.confirmed,
 
 		UnprobedBrokers:  c.unprobed(),
 		MonitoredBrokers: c.deaths.monitored(),

@@ -345,6 +345,8 @@ type State struct {
 	Balancer *balancer.View
 	// SilentReplicas are the live brokers that failed to report a log in the last round of a recovery.
 	SilentReplicas []kafka.BrokerID
+	// Rivals maps each broker whose ID a second running process claims to the host of that process.
+	Rivals map[kafka.BrokerID]string
 	// CommittedBytes is the number of bytes committed since the last Loaded event or since startup.
 	CommittedBytes int64
 	Stats          Stats

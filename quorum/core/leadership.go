@@ -196,6 +196,7 @@ func (c *Core) resign(why string) {
 	c.hangs, c.failover = hangWatch{}, newFailover()
 	c.balancer.Resign()
 	c.dropRecoveries()
+	c.rivals = rivals{}
 	c.resetVoterRequest()
 	c.parked.failAll(c.out, errcode.New(errcode.NotController, "%s", errcode.NotController.Message()))
 }

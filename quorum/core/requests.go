@@ -267,6 +267,9 @@ func afterRegistration(c *Core, ev Request, r kmsg.Response) {
 				"rejected the registration of a broker that does not support "+f.Feature+"; upgrade the broker", "in_use", f.InUse)
 		}
 	}
+	if errcode.Code(resp.ErrorCode) == errcode.DuplicateBrokerRegistration {
+		c.noteRival(req, ev.Caller.Host)
+	}
 	if resp.ErrorCode == 0 {
 		c.recordContact(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(resp.BrokerEpoch), ev.Connection)
 		c.sessions.Registered(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(resp.BrokerEpoch), c.now, c.cfg.Settings.SessionTimeoutMs)
@@ -283,6 +286,7 @@ func afterHeartbeat(c *Core, ev Request, r kmsg.Response) {
 		return
 	}
 	c.recordContact(kafka.BrokerID(req.BrokerID), kafka.BrokerEpoch(req.BrokerEpoch), ev.Connection)
+	c.judgeRivals(kafka.BrokerID(req.BrokerID))
 	c.sessions.Heartbeat(c.pending, controller.BrokerSession{
 		ID: kafka.BrokerID(req.BrokerID), Epoch: kafka.BrokerEpoch(req.BrokerEpoch), LastContactMs: c.now,
 		MetadataOffset: kafka.Offset(req.CurrentMetadataOffset), WantFence: req.WantFence, WantShutdown: req.WantShutdown, Suspect: protocol.SuspectLogsIn(req),
