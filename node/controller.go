@@ -79,7 +79,8 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 		return nil, err
 	}
 	autoJoin := identity.Joins && n.cfg.Raft.AutoJoin && !identity.Removed
-	raftConfig.Disk, raftConfig.ReplacesLost, raftConfig.OnFailure = n.disk, autoJoin, n.integrity.fail
+	raftConfig.Disk, raftConfig.OnFailure = n.disk, n.integrity.fail
+	raftConfig.IfVoterExists = successionOf(identity, autoJoin)
 	raftConfig.VerifyCheckpoint = n.integrity.checkCheckpoint
 	if err := n.disk.WaitForSpace(ctx); err != nil {
 		return nil, err
@@ -108,7 +109,9 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	}
 	c.address = c.sockets[n.cfg.Listeners[0].Name].Addr()
 	c.own = ownAddress(c.address)
-	if err := c.openLog(ctx, raftConfig); err != nil {
+	if err := c.openLog(ctx, raftConfig); errors.Is(err, raft.ErrSuperseded) {
+		return nil, recordSuperseded(n.cfg, err)
+	} else if err != nil {
 		return nil, err
 	}
 	if c.migration, err = openMigration(n.cfg.Migration, n.meta, n.dialer.Dial, n.options.Logger); err != nil {
@@ -174,6 +177,7 @@ func rejoinIfRemoved(cfg *config.Node, logger *slog.Logger) error {
 		}
 		identity.Instance = newInstance(identity.Instance)
 		identity.Others = others
+		identity.Superseded = false
 		identity.Joins, identity.Removed, identity.Voters, identity.Bootstrap, identity.EpochBase = true, true, nil, nil, 0
 		return nodedir.WriteIdentity(dir, identity)
 	})

@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"slices"
 
+	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
@@ -16,6 +18,32 @@ import (
 
 // A controller that was formatted on an empty volume of an existing cluster joins the quorum as a repaired controller does
 // (docs/internals/design/0028-metadata-log-repair.md). It has no files to set aside, and no reason to suspect its disk.
+
+// successionOf returns what a joining controller does if its node is already a voter. A removed controller finds that after the node has run once without
+// its volume, and has rejoined on the empty mount point.
+func successionOf(identity *nodedir.Identity, autoJoin bool) raft.Succession {
+	switch {
+	case autoJoin:
+		return raft.ReplaceVoter
+	case identity.Superseded:
+		return raft.Yield
+	case identity.Removed:
+		return raft.ReplaceStoppedVoter
+	}
+	return raft.WaitForOperator
+}
+
+// recordSuperseded abandons a pending replacement, and keeps a later start from taking over while the successor restarts. It returns the error that stops
+// the node.
+func recordSuperseded(cfg *config.Node, cause error) error {
+	identity, err := readIdentity(cfg)
+	if err == nil {
+		identity.Superseded = true
+		err = errors.Join(os.RemoveAll(pendingRepairPath(cfg)), nodedir.WriteIdentity(metadataDir(cfg), identity))
+	}
+	return errors.Join(fmt.Errorf("controller %d cannot start on %s: %w; retire this directory, or stop the other process and run "+
+		"`kvorum storage replace-controller` (docs/operate/repair.md, \"Empty volume\")", cfg.ID, cfg.MetadataLogDir, cause), err)
+}
 
 // newRejoin returns the repair of a controller whose directory is empty.
 func newRejoin(exists *raft.QuorumExistsError) *repairRecord {
@@ -61,7 +89,9 @@ func (n *running) completeRejoin(ctx context.Context, r *repairRecord) error {
 			return err
 		}
 		n.options.Logger.Warn("rejoining the quorum with an empty metadata log", "reason", r.Cause)
-		if err := n.rejoinQuorum(ctx, r); err != nil {
+		if err := n.rejoinQuorum(ctx, r); errors.Is(err, raft.ErrSuperseded) {
+			return recordSuperseded(n.cfg, err)
+		} else if err != nil {
 			return err
 		}
 		n.options.Logger.Info("rejoined the quorum, copying the metadata", "voter", r.Voter, "directory_id", r.DirectoryID.String())

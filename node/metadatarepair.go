@@ -200,7 +200,7 @@ func (n *running) rejoinQuorum(ctx context.Context, r *repairRecord) error {
 		return err
 	}
 	rejoin := raft.Rejoin{
-		Empty: r.Empty, Applied: applied, WasVoter: r.Voter,
+		Empty: r.Empty, Yields: r.Empty && identity.Removed, Applied: applied, WasVoter: r.Voter,
 		RecordVoter: func(others map[kafka.NodeID]string) error {
 			r.Voter, r.Peers = true, others
 			return nodedir.WriteJSON(pendingRepairPath(n.cfg), r)

@@ -42,6 +42,8 @@ type Identity struct {
 	// the Raft addresses (host:port) of the other controllers at that time.
 	Removed bool                    `json:"removed,omitempty"`
 	Others  map[kafka.NodeID]string `json:"others,omitempty"`
+	// Superseded is true if the removed controller has seen another process run as its node. It then never replaces that voter automatically.
+	Superseded bool `json:"superseded,omitempty"`
 	// Bootstrap holds the encoded records with which an empty log starts.
 	Bootstrap [][]byte `json:"bootstrap"`
 	// EpochBase is added to the Raft term, so that epochs are higher than any epoch in an imported log.

@@ -56,8 +56,8 @@ type Config struct {
 	// Joins is true if the directory was formatted without initial controllers. This controller then joins the running quorum of Peers, for which only
 	// node IDs and addresses are known, and is an observer until it is promoted.
 	Joins bool
-	// ReplacesLost makes a controller that Joins return a QuorumExistsError from Start, instead of waiting, if a voter has the same node ID.
-	ReplacesLost bool
+	// IfVoterExists is what a controller that Joins does if a voter has the same node ID.
+	IfVoterExists Succession
 	// Known holds the addresses of controllers that were added to the quorum after this directory was formatted.
 	Known map[kafka.NodeID]string
 	// Logged holds the controller addresses from the metadata log of a quorum that this quorum continues. Until Raft is running, they are tried in turn

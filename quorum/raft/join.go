@@ -69,19 +69,19 @@ func (h *Host) leaderRedirect(by Replica) string {
 // join adds this replica to its peers' running quorum as an observer, and persists that fact. Raft must know on every startup how the replica
 // originally joined.
 func (h *Host) join(ctx context.Context) error {
-	b := h.boot.Load()
+	b, successor := h.boot.Load(), new(successorWatch)
 	for report := time.Now().Add(reportEvery); ; {
 		for _, p := range h.cfg.Peers {
 			if p.NodeID == h.self.NodeID {
 				continue
 			}
 			e, err := h.requestObserveAtLeader(ctx, p.NodeID, h.self)
-			replaces := h.cfg.ReplacesLost && slices.ContainsFunc(e.Members, func(r Replica) bool { return r.NodeID == h.self.NodeID })
+			if err := h.checkSuccession(ctx, successor, e, err); err != nil {
+				return err
+			}
 			switch {
 			case err == nil && !e.Settled:
 				err = errors.New("its quorum has not formed yet")
-			case err == nil && replaces:
-				return &QuorumExistsError{Cause: fmt.Errorf("%w: node %d reports the voters %v", membership.ErrQuorumExists, e.Self.NodeID, e.Members)}
 			case err == nil && e.Why != "":
 				err = errors.New(e.Why)
 			case err == nil:

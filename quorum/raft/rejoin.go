@@ -167,6 +167,8 @@ func (e *QuorumExistsError) Error() string { return "raft: " + e.Cause.Error() }
 type Rejoin struct {
 	// Empty is true if the directory has never been a member. It may then replace a voter that has another directory ID.
 	Empty bool
+	// Yields makes Run return ErrSuperseded instead of waiting for a voter that keeps running.
+	Yields bool
 	// Applied is the end of the metadata that the node is known to have applied. The node does not join a quorum that has lost any of it.
 	Applied kafka.EpochOffset
 	// WasVoter is true if an earlier attempt has called RecordVoter, and may therefore have removed the old replica.
@@ -192,11 +194,15 @@ func (r *Rejoin) Run(ctx context.Context, cfg Config) error {
 	delete(reasons, cfg.NodeID)
 	summary := func() string { return strings.Join(slices.Sorted(maps.Values(reasons)), "; ") }
 	report := time.Now().Add(reportEvery)
+	var successor successorWatch
 	for ok := true; ok; ok = clock.Sleep(ctx, replaceEvery) {
 		for _, peer := range slices.Sorted(maps.Keys(reasons)) {
 			e, err := r.request(ctx, h, peer)
 			if err == nil {
 				return r.complete(ctx, h, e)
+			}
+			if r.Yields && successor.outlasts(err) {
+				return ErrSuperseded
 			}
 			if ctx.Err() == nil || reasons[peer] == "" {
 				reasons[peer] = fmt.Sprintf("controller %d: %v", peer, err)
@@ -225,7 +231,7 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 	case e.Why == logLacks:
 		return e, errors.New("it lacks metadata that this node has applied")
 	case !r.Empty && h.hasSuccessor(e.Members):
-		return e, errSuperseded
+		return e, ErrSuperseded
 	}
 	by := h.self
 	if r.WasVoter {
@@ -247,7 +253,7 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 	case !strings.Contains(e.Why, isVoter):
 		return e, fmt.Errorf("node %d: %q", e.Self.NodeID, e.Why)
 	case !r.Empty && h.hasSuccessor(e.Members):
-		return e, errSuperseded
+		return e, ErrSuperseded
 	}
 	if !r.WasVoter {
 		if err := r.RecordVoter(h.addresses.Others(h.self.NodeID, e.Members)); err != nil {
@@ -257,8 +263,6 @@ func (r *Rejoin) request(ctx context.Context, h *Host, peer kafka.NodeID) (membe
 	}
 	return h.requestReplacement(ctx, e)
 }
-
-var errSuperseded = errors.New("another directory has replaced this one")
 
 // hasSuccessor reports whether this node is a voter with another directory.
 func (h *Host) hasSuccessor(voters []Replica) bool {

@@ -4,6 +4,7 @@ package quorum
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -153,9 +154,44 @@ func TestSecondProcessDoesNotEvictARunningVoter(t *testing.T) {
 	old.Pause()
 	s.Quorum.Controllers[2], s.Quorum.Addresses[2] = double, double.Address
 	s.awaitRejoined(double)
+	s.activate(double) // The followers then redirect the old process to its own node ID.
 	old.Resume()
-	awaitLog(ctx, t, old, "is a voter;")
+	s.WaitUntil("the old process exits", func() bool { return !old.Running() })
 	s.awaitRejoined(double)
+
+	double.Stop(t)
+	s.expectFailure([]string{"another directory has replaced this one", "replace-controller"}, "server", "--config", old.PropertiesFile())
+	s.Quorum.Controllers[2], s.Quorum.Addresses[2] = old, old.Address
+	s.must("storage", "replace-controller", "-c", old.PropertiesFile())
+	old.Start(t)
+	s.awaitRejoined(old)
+}
+
+// TestReturnedVolumeRejoins boots a combined node once without its volume.
+func TestReturnedVolumeRejoins(t *testing.T) {
+	d := startDisaster(t)
+	d.produce()
+	n := d.Nodes[2]
+	own, unmounted := readMeta(t, n), n.DataDir()+".unmounted"
+	mount := func(from, to string) {
+		t.Helper()
+		n.Stop(t)
+		if err := errors.Join(os.RemoveAll(to), os.Rename(from, to)); err != nil {
+			t.Fatal(err)
+		}
+		n.Start(t)
+		d.AwaitHealthy(d.ctx)
+	}
+	n.Wrap = []string{"env", "CLUSTER_ID=" + own.ClusterID}
+	mount(n.DataDir(), unmounted)
+	d.produce()
+	mount(unmounted, n.DataDir())
+	d.Await(d.ctx, "kvorum quorum status | grep -v observer", own.DirectoryID.String())
+	if strays, _ := filepath.Glob(filepath.Join(n.DataDir(), "*-stray")); len(strays) > 0 {
+		t.Errorf("the volume's logs have become strays: %v", strays)
+	}
+	d.Await(d.ctx, "kvorum partitions elect >/dev/null; kvorum partitions list "+cluster.Topic+" -o json", fmt.Sprintf(`"leader": %d`, n.ID))
+	d.checkRecords()
 }
 
 // TestControllerRejoinsAChangedQuorum uses configs that list a removed controller and lack an added one.
