@@ -78,6 +78,9 @@ type running struct {
 // Run runs the node until ctx is canceled. The node's directories must be formatted.
 func Run(ctx context.Context, cfg *config.Node, o Options) error {
 	o.Logger = loglimit.New(o.Logger)
+	if err := nodedir.CheckMetadataLogDir(cfg.MetadataLogDir, cfg.LogDirs); err != nil {
+		return err
+	}
 	meta, err := checkDirectories(cfg)
 	if err != nil {
 		return err

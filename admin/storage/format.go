@@ -50,6 +50,10 @@ func (f *Format) Plan() ([]FormatResult, error) {
 	if err := f.validate(); err != nil {
 		return nil, err
 	}
+	replaces := len(f.Voters) > 0 && len(f.Bootstrap) == 0 // Such a controller gets its metadata from the quorum or from an import.
+	if err := nodedir.CheckMetadataLogDir(f.MetadataLogDir, f.LogDirs); err != nil && !replaces {
+		return nil, err
+	}
 	var results []FormatResult
 	for _, dir := range f.dirs() {
 		meta, err := nodedir.ReadMeta(dir)
@@ -78,7 +82,7 @@ func (f *Format) Run() ([]FormatResult, error) {
 		return nil, err
 	}
 	if results[0].Formatted {
-		lock, err := f.lock()
+		lock, err := lockDir(f.MetadataLogDir)
 		if err != nil {
 			return nil, err
 		}
@@ -105,17 +109,17 @@ func (f *Format) Run() ([]FormatResult, error) {
 	return results, nil
 }
 
-// lock prevents two processes from formatting the same directory concurrently.
-func (f *Format) lock() (io.Closer, error) {
-	if err := os.MkdirAll(f.MetadataLogDir, 0o755); err != nil {
+// lockDir creates a directory, and keeps a node or another command from using it.
+func lockDir(dir string) (io.Closer, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("create log directory: %w", err)
 	}
-	lock, err := vfs.Default.Lock(filepath.Join(f.MetadataLogDir, nodedir.LockFile))
+	lock, err := vfs.Default.Lock(filepath.Join(dir, nodedir.LockFile))
 	if rejected := (*fs.PathError)(nil); errors.As(err, &rejected) {
-		return nil, fmt.Errorf("log directory %s is not writable: %w", f.MetadataLogDir, err)
+		return nil, fmt.Errorf("log directory %s is not writable: %w", dir, err)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("log directory %s is in use by another process (%w)", f.MetadataLogDir, err)
+		return nil, fmt.Errorf("log directory %s is in use by another process (%w)", dir, err)
 	}
 	return lock, nil
 }

@@ -149,7 +149,7 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 // Format formats the directory according to the plan and sets plan.NewDirectoryID.
 func (r *Replace) Format(plan *ReplacePlan) error {
 	if plan.lostMetadataLog {
-		lock, err := r.format(plan).lock() // A running node would keep using the identity that is replaced.
+		lock, err := lockDir(r.MetadataLogDir) // A running node would keep using the identity that is replaced.
 		if err != nil {
 			return err
 		}

@@ -28,6 +28,9 @@ func formatOnFirstStart(s *configfile.Settings, logger *slog.Logger) error {
 	if err := s.CheckLogDirs(); err != nil {
 		return err
 	}
+	if err := nodedir.CheckMetadataLogDir(s.Node.MetadataLogDir, s.Node.LogDirs); err != nil {
+		return err
+	}
 	fresh, err := unformattedDirs(s, logger)
 	if err != nil || len(fresh) == 0 {
 		return err

@@ -34,7 +34,8 @@ import (
 // Command returns the `kvorum storage` command.
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "storage", Short: "Format, inspect and verify a node's log directories", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
-	cmd.AddCommand(formatCommand(), infoCommand(), randomUUIDCommand(), replaceCommand(), locateCommand(), verifyCommand(), replayCommand(), remoteCommand())
+	cmd.AddCommand(formatCommand(), infoCommand(), randomUUIDCommand(), replaceCommand(), locateCommand(), verifyCommand(), replayCommand(), remoteCommand(),
+		moveMetadataCommand())
 	return cmd
 }
 
