@@ -104,7 +104,7 @@ var remoteFetchTimes = prometheus.NewDesc("kafka_remote_log_manager_remote_log_r
 var remoteProblemMetrics = []metric[[]problem.Problem]{
 	gauge("kvorum_remote_problems", "Problems of tiered storage that this broker reports to cluster health, without warnings.",
 		func(all []problem.Problem) int {
-			return len(slices.DeleteFunc(problem.Merge(all), func(p problem.Problem) bool { return p.Warning }))
+			return len(slices.DeleteFunc(problem.Merge(all), func(p problem.Problem) bool { return !p.Fails() }))
 		}),
 }
 

@@ -125,7 +125,7 @@ func retentionHoldProblems(im *image.Image) []problem.Problem {
 		topics += fmt.Sprintf(" and %d more", held-maxNamed)
 	}
 	return []problem.Problem{{
-		Kind: problem.RetentionHeld, Warning: true,
+		Kind:    problem.RetentionHeld,
 		Summary: "retention and compaction are suspended for topics whose configs came from a recovery or a backup: " + topics,
 		Impact:  "these topics grow until they are released, and can fill the disks",
 		Remedy:  "review `kvorum topic retention-hold list`, correct outdated configs, and run `kvorum topic retention-hold release --all`",

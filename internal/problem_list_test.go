@@ -38,7 +38,7 @@ func TestMergeCombinesOnlyEqualConditions(t *testing.T) {
 func TestReportIsBoundedAndCountsWhatItOmits(t *testing.T) {
 	var problems []problem.Problem
 	for i := range maxProblems + 50 {
-		problems = append(problems, problem.Problem{Kind: problem.RecordsSetAside, Warning: true, Summary: fmt.Sprint(i), Remedy: strings.Repeat("é", maxTextBytes)})
+		problems = append(problems, problem.Problem{Kind: problem.StrayLogs, Summary: fmt.Sprint(i), Remedy: strings.Repeat("é", maxTextBytes)})
 	}
 	const partitions = 2 * maxPartitions
 	for i := range partitions {

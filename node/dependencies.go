@@ -105,7 +105,7 @@ func logProblems(ctx context.Context, logger *slog.Logger, problems []problem.Pr
 		at, message := before[key], logMessages[p.Kind]
 		if message != "" && time.Since(at) >= reminderInterval {
 			level := slog.LevelError
-			if at = time.Now(); p.Warning {
+			if at = time.Now(); !p.Fails() {
 				level = slog.LevelWarn
 			}
 			logger.Log(ctx, level, message, "problem", p.Summary, "impact", p.Impact, "remedy", p.Remedy, "runbook", p.Kind.Runbook())

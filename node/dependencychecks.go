@@ -92,7 +92,7 @@ func (n *running) forgetBroker() {
 func (n *running) providerProblems(configs []config.Unresolved) (all []problem.Problem) {
 	for _, u := range configs {
 		all = append(all, problem.Problem{
-			Kind: problem.ConfigProviderUnavailable, Warning: true, Impact: u.Impact, Remedy: "restore the file on that node",
+			Kind: problem.ConfigProviderUnavailable, Impact: u.Impact, Remedy: "restore the file on that node",
 			Summary: fmt.Sprintf("node %d can no longer read %s from its config provider: %s", n.cfg.ID, u.Name, u.Reason),
 		})
 	}
@@ -119,7 +119,7 @@ func (n *running) logOutputProblems() []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{{
-		Kind: problem.LogOutputUnavailable, Warning: true, Summary: fmt.Sprintf("node %d cannot write its log to standard error: %v", n.cfg.ID, err),
+		Kind: problem.LogOutputUnavailable, Summary: fmt.Sprintf("node %d cannot write its log to standard error: %v", n.cfg.ID, err),
 		Impact: "the node drops log lines once its buffer is full; clients are not affected",
 		Remedy: "check the log collector or the disk of the log file; restart the node if its pipe was closed",
 	}}

@@ -200,7 +200,7 @@ func (n *running) repairProblems() []problem.Problem {
 	}
 	n.integrity.repairedAt.Store(last.Time.Unix())
 	return []problem.Problem{{
-		Kind: problem.MetadataLogRepaired, Warning: true,
+		Kind: problem.MetadataLogRepaired,
 		Summary: fmt.Sprintf("node %d replaced its corrupt metadata log at %s, and moved the files to %s: %s",
 			n.cfg.ID, last.Time.Format(time.RFC3339), corruptDir(n.cfg), last.Cause),
 		Impact: "the disk may be failing, and the node stops if the corruption recurs within 24 hours of that repair",

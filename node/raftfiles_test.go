@@ -46,7 +46,7 @@ func TestRenewedRaftCertificate(t *testing.T) {
 
 	next := testcert.New(t, "the next CA of the controllers")
 	untrusted := func() bool {
-		return slices.ContainsFunc(check(), func(p problem.Problem) bool { return p.Kind == problem.RaftCertificateUntrusted && !p.Warning })
+		return slices.ContainsFunc(check(), func(p problem.Problem) bool { return p.Kind == problem.RaftCertificateUntrusted && p.Fails() })
 	}
 	write(ca, next.PEM())
 	for range 2 { // The second check finds the files unchanged.

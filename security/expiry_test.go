@@ -83,7 +83,7 @@ func TestProblems(t *testing.T) {
 		in := expiry.Inspect(expiry.Stores{Pairs: []tls.Certificate{pair}, Trusted: c.trusted, Keystore: "keys", Truststore: "trust"})
 		var got strings.Builder
 		for _, p := range in.Problems(1, expiry.Listeners, expiryNow) {
-			fmt.Fprint(&got, map[bool]string{true: "warning: "}[p.Warning], p.Summary)
+			fmt.Fprint(&got, map[bool]string{false: "warning: "}[p.Fails()], p.Summary)
 		}
 		if got.String() != c.want || !in.ValidUntil().Equal(expiryNow.AddDate(0, 0, c.validDays)) {
 			t.Errorf("%s: got %q, valid until %v; want %q, valid for %d days", name, &got, in.ValidUntil(), c.want, c.validDays)

@@ -99,7 +99,7 @@ func (h *Report) addReports(reports []nodeReport) {
 			f.Of = OfMirrors
 		}
 		slices.Sort(f.ReportedBy)
-		if f.ReportedBy = slices.Compact(f.ReportedBy); p.Warning {
+		if f.ReportedBy = slices.Compact(f.ReportedBy); !p.Fails() {
 			h.Warnings = append(h.Warnings, f)
 		} else {
 			h.Findings = append(h.Findings, f)

@@ -45,7 +45,7 @@ func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery)
 
 func TestHealthCollectsAndMergesProblems(t *testing.T) {
 	setAside := func(partition string) problem.Problem {
-		return problem.Problem{Kind: problem.RecordsSetAside, Warning: true, Summary: "set aside", Partitions: []string{partition}}
+		return problem.Problem{Kind: problem.StrayLogs, Summary: "set aside", Partitions: []string{partition}}
 	}
 	storage := problem.Problem{Kind: problem.ControllerStorageLost, Summary: "storage lost"}
 	brokers := []cluster.BrokerInfo{

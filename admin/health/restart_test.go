@@ -35,7 +35,7 @@ func TestOnlyMissingRedundancyBlocksARestart(t *testing.T) {
 		"a stalled disk":          {reported(problem.DiskStalled), true},
 		"a stopped empty broker":  {down(4, nil), false},
 		"an unreachable bucket":   {reported(problem.RemoteStorageUnavailable), false},
-		"a failing backup":        {reported(problem.BackupFailed), false},
+		"a shared bucket prefix":  {reported(problem.BucketPrefixShared), false},
 		"a failing mirror":        {reported(problem.MirrorFetchFailing), false},
 		"an unreachable provider": {reported(problem.OAuthProviderUnavailable), false},
 	} {

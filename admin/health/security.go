@@ -95,7 +95,7 @@ func (h *Report) addCertificate(c certificate, now time.Time) {
 		Remedy: "renew the certificate and replace it; " + use.Reload, Advice: []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
 		Runbook: p.Kind.Runbook(),
 	}
-	if due && p.Warning {
+	if due && !p.Fails() {
 		h.Warnings = append(h.Warnings, f)
 	} else if due {
 		h.Findings, h.Healthy = append(h.Findings, f), false

@@ -225,7 +225,7 @@ func (m *member) reports(text string) bool {
 func (m *member) recover() {
 	m.w.Helper()
 	m.w.setAccept(true)
-	m.w.await("the recovery", func() bool { return len(m.Problems()) == 1 && m.Problems()[0].Warning })
+	m.w.await("the recovery", func() bool { return len(m.Problems()) == 1 && !m.Problems()[0].Fails() })
 	m.w.setAccept(false)
 }
 

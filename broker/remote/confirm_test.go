@@ -52,7 +52,7 @@ func TestRemoteRetentionWaitsForTheControllerAndItsClock(t *testing.T) {
 				f.expect(time.Second, 2)
 				f.confirm.Store(&confirm)
 				f.replica.log.SetConfig(topicConfig("retention.ms", "1"))
-				if f.expect(2*time.Minute, 2); !f.expectProblem(problem.RemoteDeletionFailing).Warning {
+				if f.expect(2*time.Minute, 2); f.expectProblem(problem.RemoteDeletionFailing).Fails() {
 					f.Fatal("a postponed deletion is more than a warning")
 				}
 				f.confirm.Store(nil)

@@ -98,7 +98,7 @@ func missingProblem(p PartitionStatus) problem.Problem {
 func (s *Service) incompleteFollowerProblem(p PartitionStatus) problem.Problem {
 	name := p.Partition.TopicPartition.String()
 	return problem.Problem{
-		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{name},
+		Kind: problem.RemoteReplicaIncomplete, Partitions: []string{name},
 		Summary: fmt.Sprintf("offset %d of partition %s is neither on the disk of follower %d nor in a known remote segment", p.missingFrom, name, s.cfg.Self),
 		Impact:  "if that follower becomes the leader, the records are unreadable or are deleted",
 		Remedy: "if the leader has the records, let it upload them before you move the leadership: remove any copy lag and remote.log.copy.disable; " +
@@ -137,11 +137,15 @@ func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem
 }
 
 func (s *Service) deletionProblem(partitions []string, err error) problem.Problem {
-	return problem.Problem{
-		Kind: problem.RemoteDeletionFailing, Warning: errors.Is(err, tasks.ErrPostponed), Partitions: partitions,
+	p := problem.Problem{
+		Kind: problem.RemoteDeletionFailing, Partitions: partitions,
 		Summary: fmt.Sprintf("broker %d cannot delete remote segments: %v", s.cfg.Self, err),
 		Impact:  "expired or deleted records remain in the bucket", Remedy: "fix the cause; the broker keeps retrying",
 	}
+	if errors.Is(err, tasks.ErrPostponed) {
+		p.Case = problem.Postponed
+	}
+	return p
 }
 
 func (s *Service) sweepProblems(swept *sweepResult) (all []problem.Problem) {
@@ -150,7 +154,7 @@ func (s *Service) sweepProblems(swept *sweepResult) (all []problem.Problem) {
 	}
 	for _, p := range swept.unknown {
 		all = append(all, problem.Problem{
-			Kind: problem.RemoteTopicUnknown, Warning: true, Partitions: []string{p.TopicPartition.String()},
+			Kind: problem.RemoteTopicUnknown, Partitions: []string{p.TopicPartition.String()},
 			Summary: fmt.Sprintf("topic %s with ID %s has remote segments but is not in the metadata, and no broker has deleted them", p.Topic, p.TopicID),
 			Impact:  "the segments remain in the bucket, because the controllers may have lost the topic",
 			Remedy:  fmt.Sprintf("if the topic was deleted on purpose, run `kvorum topic purge %s`", p.TopicID),

@@ -31,7 +31,7 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 	all = append(all, r.snapshotProblems()...)
 	for _, dir := range r.cfg.Dirs.Unreliable() {
 		all = append(all, problem.Problem{
-			Kind: problem.DiskUnreliable, Warning: true,
+			Kind: problem.DiskUnreliable,
 			Summary: fmt.Sprintf("broker %d has found at least %d corrupt segments in %s within %d days",
 				r.cfg.Self, logdirs.UnreliableSegments, dir, logdirs.UnreliableDays),
 			Impact: "the disk may be failing, and records are lost if their other copies fail too",
@@ -42,7 +42,7 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	repaired := problem.Problem{
-		Kind: problem.CorruptionRepaired, Warning: true,
+		Kind:    problem.CorruptionRepaired,
 		Summary: fmt.Sprintf("broker %d has repaired corrupt records in the last 24 hours", r.cfg.Self),
 		Impact:  "the repaired replicas are intact again",
 		Remedy:  "find out what changed the files, and check the rest with `kvorum cluster scrub`",

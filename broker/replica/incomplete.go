@@ -115,14 +115,14 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 			"second copy of the partition, and check its log",
 	}
 	shorter := problem.Problem{
-		Kind: problem.RetentionDefaultsDiffer, Warning: true,
+		Kind:    problem.RetentionDefaultsDiffer,
 		Summary: fmt.Sprintf("broker %d has deleted records that other replicas retain, because its default retention is shorter than theirs", ps.self),
 		Impact:  "the records that consumers can read depend on which broker is the leader",
 		Remedy: "give all brokers the same log.retention.* and log.cleanup.policy configs, or set the retention for the topic; " +
 			"the broker fetches the records again if its retention is raised",
 	}
 	rebuilding := problem.Problem{
-		Kind: problem.ReplicaRebuilding, Warning: true,
+		Kind:    problem.ReplicaRebuilding,
 		Summary: fmt.Sprintf("broker %d is rebuilding replicas, because compaction has removed tombstones, transaction markers or values that they need", ps.self),
 		Impact:  "the replicas are out of sync until they have copied the leader's log",
 		Remedy:  "wait; if this persists, make sure that the broker has disk space for a second copy of the partition, and check its log",

@@ -26,7 +26,7 @@ func (w *world) wantRefused(name string) {
 	if dir := w.assignedDirectory(name); dir != kafka.DirectoryLost {
 		w.t.Errorf("reported directory %s, want the lost directory", dir)
 	}
-	if found := w.ps.SupportProblems(); len(found) != 1 || found[0].Kind != problem.UnsupportedPartition || found[0].Warning {
+	if found := w.ps.SupportProblems(); len(found) != 1 || found[0].Kind != problem.UnsupportedPartition || !found[0].Fails() {
 		w.t.Errorf("problems: %+v", found)
 	}
 }
@@ -88,7 +88,7 @@ func TestConfigsThatCannotBeAppliedAreReported(t *testing.T) {
 		w.publish(topic("a"), topicConfig("a", c.name, c.value), partition("a", 0, self))
 		w.mustProduce("a", 1)
 		found := w.ps.SupportProblems()
-		if deletes := w.ps.TopicConfig("a").Delete; deletes != c.deletes || (len(found) == 1 && found[0].Warning) != c.warn {
+		if deletes := w.ps.TopicConfig("a").Delete; deletes != c.deletes || (len(found) == 1 && !found[0].Fails()) != c.warn {
 			t.Errorf("%s=%s: deletes %t, problems %+v", c.name, c.value, deletes, found)
 		}
 	}

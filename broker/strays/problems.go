@@ -13,7 +13,7 @@ func (c *Collector) Problems() []problem.Problem {
 	var all []problem.Problem
 	for _, a := range c.cfg.Dirs.Strays() {
 		p := problem.Problem{
-			Kind: problem.StrayLogs, Warning: true, Partitions: []string{a.TopicPartition().String()},
+			Kind: problem.StrayLogs, Partitions: []string{a.TopicPartition().String()},
 			Summary: fmt.Sprintf("broker %d keeps stray logs that it cannot prove to be obsolete", c.cfg.Self),
 			Impact:  "the logs use disk space, and may contain records that no replica has",
 			Remedy:  "run `kvorum partitions strays list`, export the records that you need, and then delete the logs",

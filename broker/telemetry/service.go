@@ -108,7 +108,7 @@ func (s *Service) loadSubscriptions(im *image.Image) {
 		}
 		s.cfg.Logger.Warn("ignoring a client metrics subscription", "subscription", stored.Resource.Name, "error", err)
 		problems = append(problems, problem.Problem{
-			Kind: problem.SubscriptionUnsupported, Warning: true,
+			Kind:    problem.SubscriptionUnsupported,
 			Summary: fmt.Sprintf("client metrics subscription %q is ignored: %v", stored.Resource.Name, err),
 			Impact:  "the subscription requests no metrics from clients",
 			Remedy:  "rewrite the match config of the subscription in RE2 syntax, or delete the subscription",

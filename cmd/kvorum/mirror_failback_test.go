@@ -143,7 +143,7 @@ func TestMirrorReportsMissedTombstones(t *testing.T) {
 	west.await(exit.Unhealthy, "mirror status m", suspect...)
 	restart(func() {})
 	west.await(exit.Unhealthy, "mirror status m", suspect...)
-	west.await(exit.OK, "cluster health", "topic users of mirror m may have other keys")
+	west.await(exit.Unhealthy, "cluster health", "topic users of mirror m may have other keys")
 	west.expect(exit.OK, "mirror failover m --dry-run", "users-0 may have other keys")
 	west.expect(exit.Unhealthy, "mirror promote m", "may have other keys")
 	west.expect(exit.Unhealthy, "mirror verify m --topics users", "offset 0: the record's key is deleted at the source")

@@ -21,7 +21,7 @@ const (
 // RetentionBlocked returns the FutureTimestamps problem. Local and remote retention share it, so that a partition is listed once.
 func RetentionBlocked(partition string) Problem {
 	return Problem{
-		Kind: FutureTimestamps, Warning: true, Partitions: []string{partition},
+		Kind: FutureTimestamps, Partitions: []string{partition},
 		Summary: "retention is blocked by a timestamp that is more than an hour in the future",
 		Impact:  "the oldest segment and all later ones are retained until that timestamp expires, so storage usage grows",
 		Remedy: "check the clocks of the brokers and the producers; then wait, set retention.bytes (local.retention.bytes frees the disks of a tiered topic), " +

@@ -22,12 +22,12 @@ func (p *Problem) Same(other *Problem) bool { return p.key() == other.key() }
 
 type key struct {
 	kind                             Kind
-	warning                          bool
+	severity                         Severity
 	summary, impact, remedy, brokers string
 }
 
 func (p *Problem) key() key {
-	return key{p.Kind, p.Warning, p.Summary, p.Impact, p.Remedy, fmt.Sprint(slices.Sorted(slices.Values(p.Brokers)))}
+	return key{p.Kind, p.Severity(), p.Summary, p.Impact, p.Remedy, fmt.Sprint(slices.Sorted(slices.Values(p.Brokers)))}
 }
 
 // Merge combines problems that are the Same into one that lists each of their partitions once. It keeps the order of
@@ -62,17 +62,22 @@ func Report(problems []Problem) []Problem {
 	merged, report := Merge(problems), []Problem{}
 	for _, warning := range []bool{false, true} {
 		for _, p := range merged {
-			if p.Warning == warning {
+			if p.Fails() != warning {
+				p.Warning = warning
 				report = append(report, p)
 			}
 		}
 	}
 	if len(report) > maxProblems {
-		report = append(report[:maxProblems], Problem{
-			Kind: Omitted, Warning: report[maxProblems].Warning,
+		omitted := Problem{
+			Kind:    Omitted,
 			Summary: fmt.Sprintf("a node has %d more problems than its report can list", len(report)-maxProblems),
 			Impact:  "this list is incomplete", Remedy: "resolve the listed problems and check again, or read the node's log",
-		})
+		}
+		if report[maxProblems].Warning {
+			omitted.Case, omitted.Warning = OnlyWarnings, true
+		}
+		report = append(report[:maxProblems], omitted)
 	}
 	for i := range report {
 		p := &report[i]

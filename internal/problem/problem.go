@@ -1,6 +1,6 @@
-// Package problem defines what a node reports about itself to `kvorum cluster health`. The component that detects a
-// condition returns a Problem, the node collects them for the DescribeProblems request, and package admin turns each
-// one into a finding. The package is a leaf, so that every layer can report.
+// Package problem has the catalog that gives each kind of finding its severity and runbook, and defines what a node reports about itself to
+// `kvorum cluster health`. The component that detects a condition returns a Problem, the node collects them for the DescribeProblems request, and
+// package admin turns each one into a finding. The package is a leaf, so that every layer can report.
 //
 //kvorum:pure
 package problem
@@ -138,7 +138,8 @@ func (k Kind) ConcernsMirror() bool { return strings.HasPrefix(string(k), "mirro
 // Kind that it does not know.
 type Problem struct {
 	Kind Kind `json:"kind"`
-	// Warning is true if the cluster is still healthy despite the condition.
+	Case Case `json:"case,omitempty"`
+	// Warning carries the severity to another release. Report sets it, and Severity reads it. A source sets neither this field nor any other severity.
 	Warning bool `json:"warning,omitempty"`
 	// Summary states what is wrong, Impact what does not work as a result, and Remedy what the operator should do.
 	Summary string `json:"summary"`

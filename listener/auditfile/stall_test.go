@@ -19,13 +19,13 @@ func TestStalledFileIsReportedAndDoesNotBlockShutdown(t *testing.T) {
 		trail.uninterruptible = true
 		defer trail.Close()
 		time.Sleep(2 * stallTimeout)
-		if found := (Trails{trail, nil}).Problems(1); len(found) != 1 || !found[0].Warning {
+		if found := (Trails{trail, nil}).Problems(1); len(found) != 1 || found[0].Fails() {
 			t.Errorf("got %v, want a warning", found)
 		}
 		for i := range 2000 {
 			trail.Record(listener.AuditEvent{Kind: listener.AuditLogins, ClientID: strconv.Itoa(i)})
 		}
-		if found := (Trails{trail}).Problems(1); len(found) != 1 || found[0].Warning {
+		if found := (Trails{trail}).Problems(1); len(found) != 1 || !found[0].Fails() {
 			t.Errorf("after events were lost: got %v, want a failure", found)
 		}
 	})

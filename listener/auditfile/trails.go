@@ -45,7 +45,7 @@ func (all Trails) Problems(node kafka.NodeID) (found []problem.Problem) {
 				Impact: "requests continue, but their audit events are lost", Remedy: "make the destination writable; the node retries automatically",
 			}
 			if t.lost.Load() == o.lostBefore {
-				p.Warning, p.Impact = true, "requests continue, and the node buffers a limited number of audit events in memory"
+				p.Case, p.Impact = problem.Buffered, "requests continue, and the node buffers a limited number of audit events in memory"
 			}
 			found = append(found, p)
 		}

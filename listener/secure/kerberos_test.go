@@ -76,13 +76,13 @@ func TestKerberosAuthentication(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkRejected(t, response.ErrorMessage, err, `the client's ticket is for "kafka/broker1@TEST.REALM"`)
-	if found := all.KeytabProblems(1); len(found) != 1 || !found[0].Warning {
+	if found := all.KeytabProblems(1); len(found) != 1 || found[0].Fails() {
 		t.Errorf("outdated keytab: got %v, want a warning", found)
 	}
 	if err := os.Remove(keytab); err != nil {
 		t.Fatal(err)
 	}
-	if found := all.KeytabProblems(1); len(found) != 1 || found[0].Warning {
+	if found := all.KeytabProblems(1); len(found) != 1 || !found[0].Fails() {
 		t.Errorf("missing keytab: got %v, want a failure", found)
 	}
 	if err := os.WriteFile(keytab, next, 0o600); err != nil {

@@ -50,7 +50,7 @@ func (l *Logins) OAuthProblems(node kafka.NodeID) (all []problem.Problem) {
 		})
 	case err != nil:
 		all = append(all, problem.Problem{
-			Kind: problem.OAuthProviderUnavailable, Warning: true, Remedy: remedy,
+			Kind: problem.OAuthProviderUnavailable, Case: problem.Cached, Remedy: remedy,
 			Summary: fmt.Sprintf("node %d cannot refresh the signing keys (JWKS) from the OAuth provider: %s", node, reason),
 			Impact:  "listener " + l.name + " uses the previous keys, so it rejects tokens that are signed with a new key",
 		})
@@ -71,7 +71,7 @@ func (l *Logins) KeytabProblems(node kafka.NodeID) []problem.Problem {
 	if t := s.newerTicket.Load(); t != nil && time.Since(t.at) < newerTicketReportTime {
 		if err == nil && int64(keys[0].Version) < t.version {
 			return []problem.Problem{{
-				Kind: problem.KeytabUnusable, Warning: true, // The version is not authenticated, so it must not make the cluster unhealthy.
+				Kind: problem.KeytabUnusable, Case: problem.Unauthenticated,
 				Summary: fmt.Sprintf("the keytab %s of node %d has key version %d for %s, but a client's ticket has a later version",
 					s.keytab, node, keys[0].Version, s.name),
 				Impact: "if the KDC has changed the key, clients and nodes cannot authenticate once they obtain new tickets",

@@ -107,7 +107,7 @@ func TestProviderOutage(t *testing.T) {
 	if _, in, err := authenticate(l.New(), bearer(p.Sign("ops", nil))); in != nil || !errors.Is(err, errNoKeys) {
 		t.Errorf("got %+v, %v; want a disconnect, because clients treat a rejected token as fatal", in, err)
 	}
-	if found := l.OAuthProblems(1); len(found) != 1 || found[0].Warning || l.Unusable() {
+	if found := l.OAuthProblems(1); len(found) != 1 || !found[0].Fails() || l.Unusable() {
 		t.Errorf("without keys: problems %v, unusable %v", found, l.Unusable())
 	}
 	if l.settings.Mechanisms = []string{config.OAuthBearer}; !l.Unusable() {

@@ -19,7 +19,7 @@ func (v *View) Stuck(nowMs int64) bool {
 func (v *View) Problems(nowMs int64) (all []problem.Problem) {
 	if invalid := v.stored.invalid(); len(invalid) > 0 {
 		all = append(all, problem.Problem{
-			Kind: problem.BalancerStateInvalid, Warning: true,
+			Kind:    problem.BalancerStateInvalid,
 			Summary: fmt.Sprintf("the balancer cannot decode %s", invalid[0]),
 			Impact:  "the balancer starts no moves",
 			Remedy:  "run the release that wrote the entry, or discard the entry with `kvorum cluster balancer resume`",
@@ -31,7 +31,7 @@ func (v *View) Problems(nowMs int64) (all []problem.Problem) {
 	for _, id := range v.stored.draining {
 		if why := v.blocked(nowMs, id); why != "" {
 			all = append(all, problem.Problem{
-				Kind: problem.DecommissionStuck, Warning: true, Brokers: []int32{int32(id)},
+				Kind: problem.DecommissionStuck, Brokers: []int32{int32(id)},
 				Summary: fmt.Sprintf("the decommission of broker %d makes no progress: %s", id, why),
 				Impact:  "the broker keeps its remaining replicas and stays registered",
 				Remedy:  "remove the cause, or cancel the decommission; `kvorum cluster balancer status` shows the details",
@@ -41,7 +41,7 @@ func (v *View) Problems(nowMs int64) (all []problem.Problem) {
 	if v.settings.auto() || len(v.stored.draining) == 0 {
 		if why := v.obstacle(nowMs); why != "" {
 			all = append(all, problem.Problem{
-				Kind: problem.BalancerStuck, Warning: true,
+				Kind:    problem.BalancerStuck,
 				Summary: "the balancer makes no progress: " + why,
 				Impact:  "the cluster stays unbalanced, and the replicas of lost brokers are not restored",
 				Remedy:  "remove the cause, or pause the balancer; `kvorum cluster balancer status` shows the details",

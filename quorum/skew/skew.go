@@ -63,7 +63,7 @@ func Problems(self kafka.NodeID, offsets map[kafka.NodeID]time.Duration) (all []
 		}
 		if offset.Abs().Milliseconds() > toleranceMs {
 			all = append(all, problem.Problem{
-				Kind: problem.ClockSkew, Warning: true,
+				Kind:    problem.ClockSkew,
 				Summary: fmt.Sprintf("clock skew: node %d is about %v %s node %d", id, offset.Abs().Round(time.Second), direction, reference),
 				Impact:  "the nodes disagree on timestamps, and on when tokens, Kerberos tickets, certificates and transactions expire",
 				Remedy:  "synchronize the clocks of all nodes with NTP; no restart is needed",

@@ -154,12 +154,12 @@ func (in Inventory) Problems(node kafka.NodeID, use Use, now time.Time) (all []p
 	report := func(what, remedy string, e entry) {
 		p, due := Check(fmt.Sprintf("%s of node %d", what, node), e.NotAfter, use, now)
 		if now.Before(cmp.Or(e.replaces, e.Certificate).NotBefore) {
-			p.Kind, p.Warning, p.Impact, due = problem.CertificateInvalid, false, "new "+use.Connections+" fail", true
+			p.Kind, p.Impact, due = problem.CertificateInvalid, "new "+use.Connections+" fail", true
 			p.Summary = fmt.Sprintf("%s of node %d is not valid until %s UTC", what, node, e.NotBefore.UTC().Format(time.DateTime))
 			remedy = "correct the node's clock, or replace the certificate"
 		}
 		if e.optional {
-			p.Warning, p.Impact = true, p.Impact+" if the peer needs this CA to verify the chain"
+			p.Case, p.Impact = problem.PossiblyUnused, p.Impact+" if the peer needs this CA to verify the chain"
 			remedy = "replace the CA in the certificate chain, or remove it if no peer needs it"
 		}
 		if due {
@@ -183,7 +183,7 @@ func (in Inventory) otherCAProblems(node kafka.NodeID, use Use, now time.Time) (
 	for i, e := range in.others {
 		p, due := Check(fmt.Sprintf("a trusted CA certificate of node %d", node), e.NotAfter, use, now)
 		if lastCA := !anchored && i == len(in.others)-1; due && (lastCA || now.Sub(e.NotAfter) < WarningPeriod) {
-			p.Warning, p.Summary = true, fmt.Sprintf("%s (%s in %s)", p.Summary, e.Subject, e.store)
+			p.Case, p.Summary = problem.PossiblyUnused, fmt.Sprintf("%s (%s in %s)", p.Summary, e.Subject, e.store)
 			p.Impact += " if this CA has issued the peer's certificate"
 			p.Remedy = "replace the CA in the truststore, or remove it if no peer needs it; " + use.Reload
 			all = append(all, p)
@@ -198,7 +198,7 @@ func Check(what string, notAfter time.Time, use Use, now time.Time) (p problem.P
 	if now.After(notAfter) {
 		return problem.Problem{Kind: problem.CertificateInvalid, Summary: what + " expired on " + date, Impact: impact}, true
 	}
-	p = problem.Problem{Kind: problem.CertificateExpiring, Warning: true, Summary: what + " expires on " + date, Impact: "after that date, " + impact}
+	p = problem.Problem{Kind: problem.CertificateExpiring, Summary: what + " expires on " + date, Impact: "after that date, " + impact}
 	return p, notAfter.Sub(now) < WarningPeriod
 }
 
@@ -208,7 +208,7 @@ func ReloadProblems(node kafka.NodeID, err error) []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{{
-		Kind: problem.CertificateReloadFailed, Warning: true, Summary: fmt.Sprintf("node %d cannot reload its certificates: %v", node, err),
+		Kind: problem.CertificateReloadFailed, Summary: fmt.Sprintf("node %d cannot reload its certificates: %v", node, err),
 		Impact: "the node uses the previous certificates, but loses them if it restarts", Remedy: "restore or replace the file; " + Automatic,
 	}}
 }

@@ -140,7 +140,7 @@ func (d *Dialer) Problems() (all []problem.Problem) {
 	for _, listener := range slices.Sorted(maps.Keys(d.listeners)) {
 		found, _ := d.kdcProblems.Load(listener)
 		problems, _ := found.([]problem.Problem)
-		if all = append(all, problems...); slices.ContainsFunc(problems, func(p problem.Problem) bool { return !p.Warning }) {
+		if all = append(all, problems...); slices.ContainsFunc(problems, func(p problem.Problem) bool { return p.Fails() }) {
 			break // the other listeners usually fail for the same reason
 		}
 	}
@@ -151,12 +151,16 @@ func (d *Dialer) Problems() (all []problem.Problem) {
 func rejectedTickets(cluster *Cluster, listener string, rejected map[string]error) (all []problem.Problem) {
 	for _, p := range cluster.Peers() {
 		if err := rejected[p.Host]; err != nil && p.Listener == listener && cluster.isOther(p) {
-			all = append(all, problem.Problem{
-				Kind: problem.KerberosLoginFailed, Warning: !p.Required,
+			found := problem.Problem{
+				Kind:    problem.KerberosLoginFailed,
 				Summary: fmt.Sprintf("the Kerberos KDC issues no ticket for node %d: %v", p.Node, err),
 				Impact:  "other nodes can open connections to that node only while they have an unexpired ticket",
 				Remedy:  "check that the KDC has a service principal for the node's advertised host name",
-			})
+			}
+			if !p.Required {
+				found.Case = problem.PossiblyUnused
+			}
+			all = append(all, found)
 		}
 	}
 	return all

@@ -74,7 +74,7 @@ func TestRejectedPeerPrincipalIsReported(t *testing.T) {
 	stopped.Required = false
 	watch(t, d, runningPeer(1, "node.test"), runningPeer(kafka.NoNode, "node.test"), runningPeer(2, "node.test"), stopped)
 	testwait.Until(t, "the rejection is reported", func() bool { return hasKind(d.Problems(), problem.KerberosLoginFailed) })
-	if got := d.Problems(); len(got) != 2 || got[0].Warning || !got[1].Warning || !strings.Contains(got[0].Summary, "kafka/node.test") {
+	if got := d.Problems(); len(got) != 2 || !got[0].Fails() || got[1].Fails() || !strings.Contains(got[0].Summary, "kafka/node.test") {
 		t.Errorf("got %+v, want a failure for node 2 and a warning for node 3", got)
 	}
 }

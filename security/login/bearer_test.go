@@ -129,7 +129,7 @@ func TestRefreshTokenRenewsAndReportsAnOutage(t *testing.T) {
 		t.Fatalf("want one token for half of its lifetime; the next refresh is at %v", c.refreshAt)
 	}
 	c.address, c.refreshAt = p.URL+"/missing", time.Now()
-	if s.RefreshToken(t.Context()); c.token != first || len(c.problems(1)) != 1 || !c.problems(1)[0].Warning {
+	if s.RefreshToken(t.Context()); c.token != first || len(c.problems(1)) != 1 || c.problems(1)[0].Fails() {
 		t.Errorf("during the outage: got %v, want the previous token and a warning", c.problems(1))
 	}
 	c.address, c.refreshAt = p.Tokens, time.Now()

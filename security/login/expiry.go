@@ -63,12 +63,16 @@ const failureReportTime = time.Minute
 func (c *credentials) problems(node kafka.NodeID) []problem.Problem {
 	all := c.provider.CertificateProblems(node)
 	if f := c.failure.Load(); f != nil && time.Since(f.at) < failureReportTime {
-		all = append(all, problem.Problem{
-			Kind: problem.OAuthProviderUnavailable, Warning: time.Now().Before(f.tokenExpiry),
+		p := problem.Problem{
+			Kind:    problem.OAuthProviderUnavailable,
 			Summary: fmt.Sprintf("node %d cannot obtain a token from the OAuth provider: %v", node, f.err),
 			Impact:  "without an unexpired token, the node cannot authenticate its own connections",
 			Remedy:  "check the provider, " + endpointKey + " and the client secret; the node retries automatically",
-		})
+		}
+		if time.Now().Before(f.tokenExpiry) {
+			p.Case = problem.Cached
+		}
+		all = append(all, p)
 	}
 	return all
 }

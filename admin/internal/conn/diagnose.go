@@ -57,7 +57,7 @@ func (a Access) whyNotElecting(ctx context.Context, address string) string {
 	}
 	problems, _ := a.ControllerProblems(ctx, address) // The caller has a less specific error.
 	for _, p := range problems {
-		if p.Kind == problem.ControllerRestored || p.Kind == problem.CertificateInvalid && !p.Warning {
+		if p.Kind == problem.ControllerRestored || p.Kind == problem.CertificateInvalid && p.Fails() {
 			return p.Describe()
 		}
 	}

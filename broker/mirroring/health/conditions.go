@@ -11,7 +11,7 @@ import (
 // condition describes a problem of single topics. In its texts, MIRROR and TOPIC stand for the names.
 type condition struct {
 	kind                    problem.Kind
-	warning                 bool
+	variant                 problem.Case
 	summary, impact, remedy string
 	// quoted is true if the summary needs the message of the finding. Other messages only repeat the summary and the remedy.
 	quoted bool
@@ -28,7 +28,7 @@ func (c condition) problems(name string, affected []occurrence) (all []problem.P
 	named := min(len(affected), maxTopicsNamed)
 	for _, o := range affected[:named] {
 		fill := strings.NewReplacer("MIRROR", name, "TOPIC", o.topic).Replace
-		p := problem.Problem{Kind: c.kind, Warning: c.warning, Summary: fill(c.summary), Impact: c.impact, Remedy: fill(c.remedy), Partitions: o.partitions}
+		p := problem.Problem{Kind: c.kind, Case: c.variant, Summary: fill(c.summary), Impact: c.impact, Remedy: fill(c.remedy), Partitions: o.partitions}
 		if c.quoted {
 			p.Summary += ": " + strings.TrimSuffix(o.detail, ".")
 		}
@@ -36,7 +36,7 @@ func (c condition) problems(name string, affected []occurrence) (all []problem.P
 	}
 	if rest := affected[named:]; len(rest) > 0 {
 		p := problem.Problem{
-			Kind: c.kind, Warning: c.warning, Summary: fmt.Sprintf("mirror %s has further problems of kind %s", name, c.kind), Impact: c.impact,
+			Kind: c.kind, Case: c.variant, Summary: fmt.Sprintf("mirror %s has further problems of kind %s", name, c.kind), Impact: c.impact,
 			Remedy: fmt.Sprintf("run `kvorum mirror status %s` to list them", name),
 		}
 		for _, o := range rest {
@@ -113,7 +113,7 @@ var findings = []struct {
 		remedy: "remove the cause, and the coordinator retries within a minute; `kvorum mirror status MIRROR` shows each group",
 	}},
 	{mirror.LogStartNotFollowed, condition{
-		kind: problem.MirrorIncomplete, warning: true, quoted: true, summary: "mirror MIRROR cannot follow the source's log start offsets",
+		kind: problem.MirrorIncomplete, variant: problem.Postponed, quoted: true, summary: "mirror MIRROR cannot follow the source's log start offsets",
 		impact: "this cluster retains records that the source has deleted, and needs more disk space",
 		remedy: "remove the cause, and the coordinator retries automatically; `kvorum mirror status MIRROR` shows the finding",
 	}},
@@ -122,12 +122,12 @@ var findings = []struct {
 		remedy: "narrow the patterns with `kvorum mirror update MIRROR --topics PATTERN --groups PATTERN`",
 	}},
 	{mirror.SourceDeleted, condition{
-		kind: problem.MirrorSourceDeleted, warning: true, summary: "topic TOPIC of mirror MIRROR was deleted at the source",
+		kind: problem.MirrorSourceDeleted, summary: "topic TOPIC of mirror MIRROR was deleted at the source",
 		impact: "the topic remains here and is read-only, and this cluster may hold the only copy of its records",
 		remedy: "run `kvorum mirror failover MIRROR --topics TOPIC` to retain the topic and make it writable. You can then also delete it",
 	}},
 	{mirror.ConfigPending, condition{
-		kind: problem.MirrorConfigPending, warning: true, summary: "a config of topic TOPIC of mirror MIRROR waits for confirmation",
+		kind: problem.MirrorConfigPending, summary: "a config of topic TOPIC of mirror MIRROR waits for confirmation",
 		impact: "this cluster retains records that the source deletes, and needs more disk space",
 		remedy: "`kvorum mirror status MIRROR` shows the change. If it is intended, run `kvorum mirror resume MIRROR --topics TOPIC --accept-configs`",
 	}},
@@ -141,25 +141,25 @@ var sealingStuck = condition{
 }
 
 var topicPaused = condition{
-	kind: problem.MirrorPaused, warning: true, summary: "topic TOPIC of mirror MIRROR is paused",
+	kind: problem.MirrorPaused, summary: "topic TOPIC of mirror MIRROR is paused",
 	impact: "the lag grows, and the source's retention may delete records before they are mirrored",
 	remedy: "run `kvorum mirror resume MIRROR --topics TOPIC` when the pause is no longer needed",
 }
 
 var topicReversing = condition{
-	kind: problem.MirrorPaused, warning: true, summary: "topic TOPIC of mirror MIRROR is paused, because its reversal has not finished",
+	kind: problem.MirrorPaused, summary: "topic TOPIC of mirror MIRROR is paused, because its reversal has not finished",
 	impact: "the topic is read-only and is not mirrored, and it may be read-only in the source cluster too",
 	remedy: "repeat `kvorum mirror reverse` against the source cluster, or run `kvorum mirror failover MIRROR --topics TOPIC` to make it writable here again",
 }
 
 var suspect = condition{
-	kind: problem.MirrorSuspect, warning: true, summary: "topic TOPIC of mirror MIRROR may have other keys than its source",
+	kind: problem.MirrorSuspect, summary: "topic TOPIC of mirror MIRROR may have other keys than its source",
 	impact: "deleted keys may be alive or values may be missing, and the topic cannot be promoted", remedy: mirror.StateSuspect.Remedy("MIRROR", "TOPIC"),
 }
 
 var suspectAtFailover = condition{
-	kind: problem.MirrorSuspect, warning: true, summary: "topic TOPIC of mirror MIRROR may have had other keys than its source at the failover",
+	kind: problem.MirrorSuspect, summary: "topic TOPIC of mirror MIRROR may have had other keys than its source at the failover",
 	impact: "deleted keys may be alive or values may be missing",
 	remedy: "run `kvorum mirror verify MIRROR --topics TOPIC --source-config FILE` when the source is available, and produce the missing values or " +
-		"tombstones. The warning ends when the mirror is deleted or replaced",
+		"tombstones. The finding ends when the mirror is deleted or replaced",
 }

@@ -162,7 +162,7 @@ func suspects(m *mirror.MirrorStatus) []problem.Problem {
 func pauses(m *mirror.MirrorStatus) []problem.Problem {
 	if m.Reversing() {
 		return []problem.Problem{{
-			Kind: problem.MirrorPaused, Warning: true, Summary: fmt.Sprintf("mirror %s is paused, because its reversal has not finished", m.Name),
+			Kind: problem.MirrorPaused, Summary: fmt.Sprintf("mirror %s is paused, because its reversal has not finished", m.Name),
 			Impact: "its topics are read-only and are not mirrored, and they may be read-only in the source cluster too",
 			Remedy: fmt.Sprintf("repeat `kvorum mirror reverse` against the source cluster, or run `kvorum mirror failover %s` to make the topics writable "+
 				"here again", m.Name),
@@ -170,7 +170,7 @@ func pauses(m *mirror.MirrorStatus) []problem.Problem {
 	}
 	if m.Paused && !m.Ended {
 		return []problem.Problem{{
-			Kind: problem.MirrorPaused, Warning: true, Summary: fmt.Sprintf("mirror %s is paused", m.Name), Impact: topicPaused.impact,
+			Kind: problem.MirrorPaused, Summary: fmt.Sprintf("mirror %s is paused", m.Name), Impact: topicPaused.impact,
 			Remedy: fmt.Sprintf("run `kvorum mirror resume %s` when the pause is no longer needed", m.Name),
 		}}
 	}

@@ -62,8 +62,8 @@ func TestProblems(t *testing.T) {
 		{"lag alone", func(*mirror.MirrorStatus, *mirror.TopicStatus) {}, "", ""},
 		{"diverged", partition(mirror.StateDiverged, 0), "failure mirror-diverged [orders-2]", "`kvorum mirror resume dr --topics orders --truncate`"},
 		{"gap", partition(mirror.StateGap, 2*graceMs), "failure mirror-gap [orders-2]", "`kvorum mirror resume dr --topics orders --accept-gap`"},
-		{"suspect", suspectIn(mirror.Mirroring), "warning mirror-suspect [orders-2]", verify},
-		{"suspect at a failover", suspectIn(mirror.Promoted), "warning mirror-suspect [orders-2]", verify},
+		{"suspect", suspectIn(mirror.Mirroring), "failure mirror-suspect [orders-2]", verify},
+		{"suspect at a failover", suspectIn(mirror.Promoted), "failure mirror-suspect [orders-2]", verify},
 		{"recreated", partition(mirror.StateSourceRecreated, 0), "failure mirror-source-recreated [orders-2]", "`kvorum topic delete orders`"},
 		{"invalid batch", partition(mirror.StateInvalidBatch, 0), "failure mirror-invalid-batch [orders-2]", "`kvorum mirror resume dr --topics orders`"},
 		{"brief outage", partition(mirror.StateRetrying, graceMs), "", ""},
@@ -97,7 +97,7 @@ func TestProblems(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			var got []string
 			for _, p := range problem.Merge(Problems(describe(test.change), nil, nowMs)) {
-				got = append(got, fmt.Sprintf("%s %s %v", map[bool]string{false: "failure", true: "warning"}[p.Warning], p.Kind, p.Partitions))
+				got = append(got, fmt.Sprintf("%s %s %v", map[bool]string{true: "failure", false: "warning"}[p.Fails()], p.Kind, p.Partitions))
 				text := p.Summary + p.Impact + p.Remedy
 				if !strings.Contains(text, test.text) || p.Impact == "" || !strings.Contains(p.Remedy, "`kvorum ") || !p.Kind.ConcernsMirror() {
 					t.Errorf("%+v lacks %q, an impact, a command or the prefix of its kind", p, test.text)
@@ -123,14 +123,14 @@ func TestManyStoppedTopicsShareAProblem(t *testing.T) {
 
 func TestInvalidEntriesAreReportedWithoutAMirror(t *testing.T) {
 	all := Problems(mirror.Description{}, slices.Repeat([]statetable.Invalid{{Name: "dr", Err: errors.New("unknown version")}}, 3), nowMs)
-	if len(all) != 1 || all[0].Kind != problem.MirrorStateInvalid || all[0].Warning || !strings.HasSuffix(all[0].Summary, "unknown version (and 2 more)") {
+	if len(all) != 1 || all[0].Kind != problem.MirrorStateInvalid || !all[0].Fails() || !strings.HasSuffix(all[0].Summary, "unknown version (and 2 more)") {
 		t.Errorf("got %+v", all)
 	}
 }
 
 func TestHealthAgreesWithTheStatusOnFindings(t *testing.T) {
 	for _, f := range findings {
-		if f.warning == f.finding.Incomplete() {
+		if (problem.Problem{Kind: f.kind, Case: f.variant}).Fails() != f.finding.Incomplete() {
 			t.Errorf("%s: a finding must fail the health check if and only if it makes the mirror incomplete", f.finding)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"kvorum/security/expiry"
 )
 
-// CredentialProblems checks the credentials of the latest connection. It returns only warnings, because a mirror that fails has its own finding.
+// CredentialProblems checks the credentials of the latest connection.
 func (c *Cluster) CredentialProblems(node kafka.NodeID) []problem.Problem {
 	c.mu.Lock()
 	id := c.identity
@@ -18,7 +18,7 @@ func (c *Cluster) CredentialProblems(node kafka.NodeID) []problem.Problem {
 	}
 	all := id.settings.CredentialProblems(node, expiry.Use{Connections: "connections to the source", Reload: "then update the mirror's credentials"})
 	for i := range all {
-		all[i].Warning, all[i].Summary = true, "mirror "+c.cfg.Mirror+": "+id.redact(errors.New(all[i].Summary)).Error()
+		all[i].Case, all[i].Summary = problem.OfMirrorSource, "mirror "+c.cfg.Mirror+": "+id.redact(errors.New(all[i].Summary)).Error()
 	}
 	return all
 }

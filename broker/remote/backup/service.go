@@ -191,7 +191,7 @@ func (s *Service) Problems() (found []problem.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range s.rounds {
-		p := problem.Problem{Warning: true, Impact: "A restore from the bucket would lose the changes since the last successful backup."}
+		p := problem.Problem{Impact: "A restore from the bucket would lose the changes since the last successful backup."}
 		switch age := time.Since(o.completedAt); {
 		case o.err != nil:
 			p.Kind, p.Summary = problem.BackupFailed, fmt.Sprintf("broker %d cannot back up its %s: %v", s.cfg.Self, o.subject, o.err)
@@ -220,7 +220,7 @@ func (s *Service) Problems() (found []problem.Problem) {
 	}
 	for _, id := range s.unknown[:min(len(s.unknown), maxOthers)] {
 		found = append(found, problem.Problem{
-			Kind: problem.RemoteTopicUnknown, Warning: true,
+			Kind:    problem.RemoteTopicUnknown,
 			Summary: fmt.Sprintf("the bucket has a backup of the compacted topic with ID %s, which is not in the metadata, and no broker saw its deletion", id),
 			Impact:  "The backup is retained, because the controllers may have lost the topic.",
 			Remedy:  fmt.Sprintf("If the topic was deleted on purpose, run `kvorum topic purge %s`.", id),

@@ -38,14 +38,14 @@ func (c *Catalogs) Problems() []problem.Problem {
 		})
 	} else if c.totals.filling() {
 		problems = append(problems, problem.Problem{
-			Kind: problem.RemoteCatalogAtRisk, Warning: true,
+			Kind:    problem.RemoteCatalogAtRisk,
 			Summary: fmt.Sprintf("the catalog of remote segments uses more than 60 %% of its size limit of %d MiB", c.cfg.MaxBytes>>20),
 			Impact:  "brokers stop copying segments at 90 %, and a restored cluster may already need a higher limit", Remedy: remedyFull,
 		})
 	}
 	if c.cfg.AcceptIncomplete() {
 		problems = append(problems, problem.Problem{
-			Kind: problem.RemoteCatalogAtRisk, Warning: true, Summary: "kvorum.remote.metadata.accept.incomplete is true",
+			Kind: problem.RemoteCatalogAtRisk, Summary: "kvorum.remote.metadata.accept.incomplete is true",
 			Impact: "brokers do not report records that are lost from " + Topic, Remedy: "remove the config after the recovery",
 		})
 	}
@@ -84,7 +84,7 @@ func (c *Catalogs) topicProblems(topic *image.Topic) (problems []problem.Problem
 	}
 	if l := c.cfg.LogConfig(); l.Compact || l.Delete && (l.RetentionMs >= 0 || l.RetentionBytes >= 0) {
 		problems = append(problems, problem.Problem{
-			Kind: problem.RemoteCatalogAtRisk, Warning: true, Summary: "the retention or cleanup policy of " + Topic + " can delete records",
+			Kind: problem.RemoteCatalogAtRisk, Summary: "the retention or cleanup policy of " + Topic + " can delete records",
 			Impact: "a broker that has not read the deleted records cannot find the remote segments that they describe",
 			Remedy: "set cleanup.policy=delete, retention.ms=-1 and retention.bytes=-1 on the topic",
 		})

@@ -58,7 +58,7 @@ func (r *Replica) Problems(self kafka.BrokerID, nowMs, intervalMs int64) (all []
 	}
 	if r.PeerFailures > 1 && r.PeerFailure != "" {
 		all = append(all, problem.Problem{
-			Kind: problem.ScrubFailed, Warning: true, Partitions: []string{r.Name().String()},
+			Kind: problem.ScrubFailed, Case: problem.PeerNotCompared, Partitions: []string{r.Name().String()},
 			Summary: fmt.Sprintf("broker %d has repeatedly failed to compare its replicas with %s", self, r.PeerFailure),
 			Impact:  "differences between the replicas can remain undetected",
 			Remedy:  "check the connection between the brokers and their CLUSTER_ACTION permission, and run `kvorum cluster scrub`",
@@ -66,7 +66,7 @@ func (r *Replica) Problems(self kafka.BrokerID, nowMs, intervalMs int64) (all []
 	}
 	if intervalMs > 0 && nowMs-r.SinceMs > max(2*intervalMs, minOverdueMs) {
 		all = append(all, problem.Problem{
-			Kind: problem.ScrubOverdue, Warning: true, Partitions: []string{r.Name().String()},
+			Kind: problem.ScrubOverdue, Partitions: []string{r.Name().String()},
 			Summary: "replicas have not been scrubbed for more than twice kvorum.scrub.interval.ms",
 			Impact:  "corruption in records that no client reads can remain undetected",
 			Remedy:  "raise kvorum.scrub.bytes.per.second; `kvorum cluster scrub --dry-run` shows the age of the oldest unscrubbed data and any errors",

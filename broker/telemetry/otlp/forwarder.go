@@ -249,7 +249,7 @@ func (f *Forwarder) Problems() []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{{
-		Kind: problem.TelemetryForwardingFailed, Warning: true,
+		Kind:    problem.TelemetryForwardingFailed,
 		Summary: fmt.Sprintf("client metrics cannot be forwarded to %s: %v", f.cfg.URL, f.failure),
 		Impact:  "the OTLP receiver misses client metrics; clients are not affected",
 		Remedy:  "check the receiver and the kvorum.telemetry.otlp.* configs",

@@ -54,7 +54,7 @@ func (t *Tree) checkRunbooks(p *sourcePackage) []Violation {
 			}
 			for _, name := range spec.Names {
 				if !listed[name.Name] {
-					report(f, name, fmt.Sprintf("add %s to the runbooks of %s, with a page and a heading of the manual", name.Name, problemDir))
+					report(f, name, fmt.Sprintf("add %s to the catalog of %s, with a page and a heading of the manual", name.Name, problemDir))
 				}
 			}
 		}
@@ -62,7 +62,7 @@ func (t *Tree) checkRunbooks(p *sourcePackage) []Violation {
 	return found
 }
 
-// kindsWithRunbooks returns the keys of the package's runbooks table that have a well-formed runbook.
+// kindsWithRunbooks returns the keys of the package's catalog that have a well-formed runbook.
 func kindsWithRunbooks(p *sourcePackage) map[string]bool {
 	listed := map[string]bool{}
 	if p.dir != problemDir {
@@ -71,12 +71,13 @@ func kindsWithRunbooks(p *sourcePackage) map[string]bool {
 	for _, f := range p.files {
 		for n := range ast.Preorder(f.syntax) {
 			spec, ok := n.(*ast.ValueSpec)
-			if !ok || f.test || spec.Names[0].Name != "runbooks" {
+			if !ok || f.test || spec.Names[0].Name != "catalog" {
 				continue
 			}
 			for n := range ast.Preorder(spec) {
-				if entry, ok := n.(*ast.KeyValueExpr); ok && isRunbook(entry.Value) {
-					listed[qualifiedName(entry.Key)] = true
+				if entry, ok := n.(*ast.KeyValueExpr); ok {
+					call, ok := entry.Value.(*ast.CallExpr)
+					listed[qualifiedName(entry.Key)] = ok && len(call.Args) > 0 && isRunbook(call.Args[0])
 				}
 			}
 		}
