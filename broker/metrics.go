@@ -351,9 +351,9 @@ func (c collector) logs(out chan<- prometheus.Metric) {
 	dirs := c.b.dirs
 	d := dirStats{offline: len(c.b.cfg.Node.LogDirs) - len(dirs.Online()), cordoned: len(dirs.Cordoned())}
 	d.open, d.bytes = dirs.SizeOf()
-	d.retained = dirs.RetainedBytes()
+	d.retained = dirs.Retained.Bytes()
 	collect(out, directoryMetrics, d)
-	collect(out, cleanerMetrics, dirs.CleanerStats())
+	collect(out, cleanerMetrics, dirs.Cleaner.Stats())
 	for path, stats := range dirs.WALStats() {
 		collect(out, walMetrics, stats, path)
 	}

@@ -17,7 +17,7 @@ func (b *Broker) Problems() []problem.Problem {
 	all := slices.Concat(b.replicas.TruncationGuard().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems(), b.faults.Problems(), b.diskProblems())
 	all = slices.Concat(all, b.configProblems(), b.tieringProblems(), b.dirs.TieringProblems(), b.telemetry.Problems())
 	all = slices.Concat(all, retentionHoldProblems(b.visible.Load()), b.scrubber.Problems())
-	all = slices.Concat(all, b.dirs.RetentionProblems(), b.replicas.IncompleteProblems(), b.strays.Problems(), b.replicas.Repairs().Problems())
+	all = slices.Concat(all, b.dirs.Retention.Problems(), b.replicas.IncompleteProblems(), b.strays.Problems(), b.replicas.Repairs().Problems())
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)
 	}

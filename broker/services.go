@@ -132,7 +132,8 @@ func (b *Broker) openServices() {
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
-		Replicas: b.replicas, LogDirs: retainedTopics{b.dirs, b.remote, b.backup}, Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
+		Replicas: b.replicas, LogDirs: b.dirs, Retained: retainedTopics{b.dirs.Retained, b.remote, b.backup},
+		Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions, Controllers: b.forwarding,
 		AutoCreate: b.autoCreate, ProducerIDs: b.producerIDs, Telemetry: b.telemetry, Connections: b.connections,

@@ -40,7 +40,7 @@ var strayMetrics = []metric[strayUsage]{
 
 func (c collector) strays(out chan<- prometheus.Metric) {
 	usage := map[deletion.StrayReason]strayUsage{deletion.StrayUnassigned: {}, deletion.StrayIncomplete: {}, deletion.StrayFuture: {}, deletion.StrayUnknown: {}}
-	for _, a := range c.b.dirs.Strays() {
+	for _, a := range c.b.dirs.Strays.List() {
 		u := usage[a.Stray.Reason]
 		usage[a.Stray.Reason] = strayUsage{u.logs + 1, u.bytes + a.Bytes}
 	}

@@ -60,7 +60,7 @@ func (b *Broker) openTiering() error {
 	b.remote = remote.New(remote.Config{
 		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Reader: b.remoteReader,
 		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Confirm: b.confirmForTiering, Disks: b.Disks,
-		DeleteLocal: b.dirs.DeleteVerified,
+		DeleteLocal: b.dirs.Retention.DeleteVerified,
 		Interval:    own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota), Scheduler: b.scheduler,
 		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
@@ -163,19 +163,19 @@ func (b *Broker) tieringProblems() []problem.Problem {
 
 // retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage and the backup.
 type retainedTopics struct {
-	*logdirs.Dirs
+	local  *logdirs.Retained
 	remote *remote.Service // nil if tiered storage is disabled
 	backup *backup.Service // nil if the backup is disabled
 }
 
 func (r retainedTopics) Hold(id kafka.TopicID) {
-	if r.Dirs.Hold(id); r.remote != nil {
+	if r.local.Hold(id); r.remote != nil {
 		r.remote.Hold(id)
 	}
 }
 
 func (r retainedTopics) Purge(p logdirs.PurgedTopic) {
-	if r.Dirs.Purge(p); r.remote != nil {
+	if r.local.Purge(p); r.remote != nil {
 		r.remote.Purge(p.TopicID)
 	}
 	if r.backup != nil {

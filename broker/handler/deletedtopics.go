@@ -17,6 +17,12 @@ import (
 	"kvorum/protocol/errcode"
 )
 
+// RetainedTopics protects what the broker retains of a deleted topic for a few minutes, or removes it (see logdirs.Retained).
+type RetainedTopics interface {
+	Hold(kafka.TopicID)
+	Purge(logdirs.PurgedTopic)
+}
+
 // deletedTopics handles a kvorum-specific request. It lists the logs of retained topics (deleted but restorable) on this broker, and can hold or
 // purge the logs of one topic.
 //
@@ -40,7 +46,7 @@ func (h *Handlers) deletedTopics(ctx context.Context, c *call, req *protocol.Doc
 	}
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err == nil {
-		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.RetainedLogs(), func(l logdirs.RetainedLog) bool {
+		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.Retained.List(), func(l logdirs.RetainedLog) bool {
 			return !c.mayTopic(kmsg.ACLOperationDescribeConfigs, l.Topic)
 		}))
 	}
@@ -59,7 +65,7 @@ func (c *call) hold(id kafka.TopicID) error {
 	if !mayCreate || known && !c.mayTopic(kmsg.ACLOperationDescribeConfigs, name) {
 		return errcode.New(errcode.TopicAuthorizationFailed, "restoring a deleted topic requires DESCRIBE_CONFIGS on the topic, and CREATE on its new name")
 	}
-	c.cfg.LogDirs.Hold(id)
+	c.cfg.Retained.Hold(id)
 	return nil
 }
 
@@ -82,7 +88,7 @@ func (c *call) purge(ctx context.Context, id kafka.TopicID, subject string) erro
 	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: cmp.Or(name, id.String()), Detail: "purge"})
 	switch {
 	case c.mayCluster(kmsg.ACLOperationDelete), known && c.mayTopic(kmsg.ACLOperationDelete, name):
-		c.cfg.LogDirs.Purge(logdirs.PurgedTopic{TopicID: id, MetadataOffset: c.awaitDeletion(ctx, id)})
+		c.cfg.Retained.Purge(logdirs.PurgedTopic{TopicID: id, MetadataOffset: c.awaitDeletion(ctx, id)})
 	case known:
 		return errcode.New(errcode.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
 	case subject == id.String(): // No broker knows the topic's name, so the client would mistake silence for success.
@@ -96,7 +102,7 @@ func (c *call) retainedName(id kafka.TopicID) (string, bool) {
 	if t := c.image.Topic(id); t != nil {
 		return t.Name, true
 	}
-	for _, l := range c.cfg.LogDirs.RetainedLogs() {
+	for _, l := range c.cfg.LogDirs.Retained.List() {
 		if l.TopicID == id {
 			return l.Topic, true
 		}

@@ -58,7 +58,7 @@ func TestACLsOfAReusedNameDoNotCoverAStray(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.publish(topic("a"), partition("a", 0, other))
-	id := w.dirs.InspectStrays()[0].ID
+	id := w.dirs.Strays.Inspect()[0].ID
 	for _, c := range []struct {
 		action  protocol.SetAsideAction
 		subject string
@@ -82,7 +82,7 @@ func TestPurgeRecordsTheOffsetOfAnImageWithoutTheTopic(t *testing.T) {
 	document, _ := json.Marshal(protocol.DeletedTopicsQuery{Do: protocol.PurgeDeleted, TopicID: topicID("a")})
 	send[*protocol.DocumentResponse](w, 0, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, "a", document))
 	want := logdirs.PurgedTopic{TopicID: topicID("a"), MetadataOffset: w.image.Load().At().Offset}
-	if got := w.dirs.PurgedTopics(); len(got) != 1 || got[0] != want {
+	if got := w.dirs.Retained.Purges(); len(got) != 1 || got[0] != want {
 		t.Errorf("got purges %v, want %v", got, want)
 	}
 }

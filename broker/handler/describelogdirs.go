@@ -5,30 +5,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
-
-// LogDirs provides access to this broker's log directories. It is implemented by logdirs.Dirs.
-type LogDirs interface {
-	Describe() []logdirs.DirectoryState
-	DescribeOnly(wanted func(kafka.TopicPartition) bool) []logdirs.DirectoryState
-	// RetainedLogs returns the logs of deleted topics that can be restored. Hold protects a topic's retained logs from removal for a few minutes, and Purge
-	// removes them.
-	RetainedLogs() []logdirs.RetainedLog
-	Hold(kafka.TopicID)
-	Purge(logdirs.PurgedTopic)
-	PurgedTopics() logdirs.Purges
-	// The remaining methods list, read, delete and adopt stray logs.
-	InspectStrays() []storage.SetAside
-	FindStray(id string) (storage.SetAside, bool)
-	ReadStray(a storage.SetAside, position, maxBytes int64) ([]byte, error)
-	RemoveStrays(ids ...string) error
-	PrepareAdoption(id string) error
-}
 
 // describeLogDirs handles DescribeLogDirs (key 35, versions 1 to 5; KIP-113, KafkaApis.handleDescribeLogDirsRequest). It lists the replicas of the
 // requested partitions in each log directory. A null topic list means all partitions. A failed directory reports only KAFKA_STORAGE_ERROR. v4 adds

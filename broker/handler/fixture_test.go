@@ -98,7 +98,7 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 		},
 		Image:    w.image.Load,
 		Layers:   func() config.Layers { return config.Layers{} },
-		Replicas: w.replicas, LogDirs: w.dirs, Controllers: w, AutoCreate: w, Transactions: &w.transactions,
+		Replicas: w.replicas, LogDirs: w.dirs, Retained: w.dirs.Retained, Controllers: w, AutoCreate: w, Transactions: &w.transactions,
 	}
 	for _, f := range change {
 		f(&cfg)

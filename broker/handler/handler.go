@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/share"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/telemetry"
 	"kvorum/config"
@@ -52,7 +53,8 @@ type Config struct {
 	Replicas Replicas
 	// Scheduler receives the latencies of produce requests. It may be nil.
 	Scheduler *background.Scheduler
-	LogDirs   LogDirs
+	LogDirs   *logdirs.Dirs
+	Retained  RetainedTopics
 	Groups    Groups
 	Streams   StreamsGroups
 	// ShareGroups coordinates share groups on this broker. Their progress is stored by the share coordinators. ShareStates is this broker's share

@@ -32,11 +32,11 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	case q.Action == protocol.ListSetAside && req.Subject == "":
 		res.Document, err = c.listSetAside(store.List())
 	case q.Action == protocol.ListStrays && req.Subject == "":
-		res.Document, err = c.listSetAside(h.cfg.LogDirs.InspectStrays())
+		res.Document, err = c.listSetAside(h.cfg.LogDirs.Strays.Inspect())
 	case q.Action == protocol.ListPurgedTopics && req.Subject == "":
 		c.AuditOnlyIfDenied()
 		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
-			res.Document, err = json.Marshal(h.cfg.LogDirs.PurgedTopics())
+			res.Document, err = json.Marshal(h.cfg.LogDirs.Retained.Purges())
 		}
 	case q.Action == protocol.DescribeProofs && req.Subject == "":
 		c.AuditOnlyIfDenied()
@@ -51,7 +51,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 			c.AuditAs(protocol.AuditRead, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: "set-aside records " + q.ID})
 			read := store.Read
 			if a.Stray != nil {
-				read = h.cfg.LogDirs.ReadStray
+				read = h.cfg.LogDirs.Strays.Read
 			}
 			res.Data, err = read(a, q.Position, maxSetAsideRead)
 			return err
@@ -98,7 +98,7 @@ func (c *call) deleteSetAside(a storage.SetAside) error {
 		return c.cfg.Replicas.TruncationGuard().Delete(a)
 	}
 	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: fmt.Sprintf("delete stray log %s in %s", a.ID, a.Path)})
-	return c.cfg.LogDirs.RemoveStrays(a.ID)
+	return c.cfg.LogDirs.Strays.Remove(a.ID)
 }
 
 // prepareAdoption chooses the stray logs of a topic that is about to be adopted. The topic is not in the metadata, so ACLs for its name prove nothing.
@@ -108,14 +108,14 @@ func (c *call) prepareAdoption(topic string, ids []string) error {
 		return errcode.New(errcode.ClusterAuthorizationFailed, "adopting a topic requires ALTER on the cluster")
 	}
 	for _, id := range ids {
-		a, found := c.cfg.LogDirs.FindStray(id)
+		a, found := c.cfg.LogDirs.Strays.Find(id)
 		switch {
 		case !found:
 			return errcode.New(errcode.ResourceNotFound, "the broker has no stray log with ID %q", id)
 		case c.image.Topic(a.TopicID) != nil:
 			return errcode.New(errcode.TopicAlreadyExists, "the topic of stray log %s exists", id)
 		}
-		if err := c.cfg.LogDirs.PrepareAdoption(id); err != nil {
+		if err := c.cfg.LogDirs.Strays.PrepareAdoption(id); err != nil {
 			return errcode.New(errcode.KafkaStorageError, "%v", err)
 		}
 	}
@@ -126,7 +126,7 @@ func (c *call) prepareAdoption(topic string, ids []string) error {
 func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
 	a, found := c.cfg.Replicas.TruncationGuard().Find(id)
 	if !found {
-		a, found = c.cfg.LogDirs.FindStray(id)
+		a, found = c.cfg.LogDirs.Strays.Find(id)
 	}
 	if !found {
 		return errcode.New(errcode.ResourceNotFound, "the broker has no set-aside records with ID %q", id)

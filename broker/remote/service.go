@@ -72,7 +72,7 @@ type Config struct {
 	// Confirm returns once the replicas and Image reflect everything that the controllers had committed before the call. Another node's clock vouches
 	// for the time that it returns. Every deletion of remote segments is checked again after a call.
 	Confirm func(context.Context) (nowMs int64, err error)
-	// DeleteLocal deletes the selected segments of a log, up to the end of the verified copies (logdirs.Dirs.DeleteVerified).
+	// DeleteLocal deletes the selected segments of a log, up to the end of the verified copies (logdirs.Retention.DeleteVerified).
 	DeleteLocal func(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset)
 	// Disks returns the usage of the log directories.
 	Disks func() []diskspace.Status

@@ -173,7 +173,7 @@ func (r *Repairer) try(ctx context.Context, l *storage.Log, base kafka.Offset, s
 
 // repair fills the patches of a segment, and commits them if they repair anything.
 func (r *Repairer) repair(ctx context.Context, a *attempt, base kafka.Offset, dryRun bool) (fillings []*filling, committed bool, err error) {
-	resume, err := r.cfg.Dirs.SuspendCleaning(ctx, a.log)
+	resume, err := r.cfg.Dirs.Cleaner.Suspend(ctx, a.log)
 	if err != nil {
 		return nil, false, err
 	}
@@ -234,7 +234,7 @@ func (r *Repairer) commit(ctx context.Context, a *attempt, segment *storage.Segm
 		}
 		if f.changesVersion() {
 			// A restored record must be compacted again before the tombstone that deletes it expires.
-			if err := r.cfg.Dirs.MarkDirty(a.log, f.patch.Segment); err != nil {
+			if err := r.cfg.Dirs.Cleaner.MarkDirty(a.log, f.patch.Segment); err != nil {
 				return err
 			}
 			purged = max(purged, f.Purged())

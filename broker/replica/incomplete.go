@@ -86,7 +86,7 @@ func (p *Partition) resignForPrefix(ctx context.Context) error {
 	}
 	size, err := ps.client.LogSize(ctx, holder, p.name)
 	if err == nil {
-		err = ps.dirs.CanRepair(p.name, size)
+		err = ps.dirs.Moves.CanRepair(p.name, size)
 	}
 	if err == nil {
 		err = p.resign("leader lacks its earliest records, transferring leadership to a replica that has them")

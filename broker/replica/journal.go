@@ -49,7 +49,7 @@ func (p *Partition) logDirectory() string { return filepath.Dir(p.Log().Dir()) }
 // logDirectories returns logDirectory and, during a move, the target directory.
 func (p *Partition) logDirectories() []string {
 	dirs := []string{p.logDirectory()}
-	if to, moving := p.owner.dirs.FutureIn(p.name); moving {
+	if to, moving := p.owner.dirs.Moves.FutureIn(p.name); moving {
 		dirs = append(dirs, to.Path)
 	}
 	return dirs

@@ -184,10 +184,10 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 	w.createLocalTopic("a", 1)
 	w.mustProduce("a", 3)
 	p := w.led("a")
-	if err := w.dirs.BeginMove(p.name, target.ID); err != nil {
+	if err := w.dirs.Moves.Begin(p.name, target.ID); err != nil {
 		t.Fatal(err)
 	}
-	future, err := w.dirs.Future(p.name)
+	future, err := w.dirs.Moves.Future(p.name)
 	if err == nil {
 		err = future.MarkGap(0)
 	}
@@ -196,7 +196,7 @@ func TestAnIncompleteFutureLogEndsTheMove(t *testing.T) {
 	}
 	p.rebuild.ResumeMove()
 	_, done, err := p.rebuild.Swap(w.ps.rebuilder.Moves()[0])
-	if _, moving := w.dirs.FutureIn(p.name); done || moving || !errors.Is(err, logdirs.ErrNoLog) {
+	if _, moving := w.dirs.Moves.FutureIn(p.name); done || moving || !errors.Is(err, logdirs.ErrNoLog) {
 		t.Errorf("done %t, still moving %t, error %v; want the move to fail", done, moving, err)
 	}
 }

@@ -63,7 +63,7 @@ func (w *world) home(name string) kafka.DirectoryID {
 }
 
 func (w *world) caughtUp(name string) bool {
-	l, err := w.dirs.Future(tp(name, 0))
+	l, err := w.dirs.Moves.Future(tp(name, 0))
 	return err == nil && l.LogEnd() == w.ps.known(tp(name, 0)).Log().LogEnd()
 }
 
@@ -118,7 +118,7 @@ func TestAReplicaMovesWhileItServes(t *testing.T) {
 		}
 		got += n
 	}
-	if _, ok := w.dirs.FutureIn(tp("orders", 0)); ok {
+	if _, ok := w.dirs.Moves.FutureIn(tp("orders", 0)); ok {
 		t.Error("the future log still exists")
 	}
 }
@@ -138,7 +138,7 @@ func TestMoveErrors(t *testing.T) {
 	} {
 		wantCode(t, w.ps.AlterLogDir(tp(c.topic, 0), c.path), c.want)
 	}
-	if _, moving := w.dirs.FutureIn(tp("orders", 0)); moving {
+	if _, moving := w.dirs.Moves.FutureIn(tp("orders", 0)); moving {
 		t.Error("a move to the replica's current directory created a future log")
 	}
 }
@@ -176,7 +176,7 @@ func TestMoveIsCanceled(t *testing.T) {
 	if got := w.nextAssignment(); got != directory {
 		t.Fatal(got)
 	}
-	if _, moving := w.dirs.FutureIn(tp("orders", 0)); moving || w.home("orders") != directory {
+	if _, moving := w.dirs.Moves.FutureIn(tp("orders", 0)); moving || w.home("orders") != directory {
 		t.Error("the move was not canceled")
 	}
 	w.mustProduce("orders", 1)
@@ -263,7 +263,7 @@ func TestLogIsTruncatedDuringMove(t *testing.T) {
 		t.Fatal(err, p.Log().LogEnd())
 	}
 	w.advance()
-	if future, err := w.dirs.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.Epochs().Latest() != 1 {
+	if future, err := w.dirs.Moves.Future(tp("orders", 0)); err != nil || future.LogEnd() != 6 || future.Epochs().Latest() != 1 {
 		t.Fatal("the future log was not truncated", err)
 	}
 	if a, _ := w.onlyCopy(); a.Committed || a.StartOffset != 5 || a.EndOffset != 10 {
@@ -316,7 +316,7 @@ func TestCompactedRecordsFollowATruncationDuringMove(t *testing.T) {
 	err := errors.Join(p.do(core.LogChange{Truncate: true, To: 5}, nil), follower.Append(p.Log(), b.AppendTo(nil, 12, 1), 13, 1000))
 	p.role.Unlock()
 	w.advance()
-	future, missing := w.dirs.Future(tp("orders", 0))
+	future, missing := w.dirs.Moves.Future(tp("orders", 0))
 	if err != nil || missing != nil {
 		t.Fatal(err, missing)
 	}

@@ -121,7 +121,7 @@ func TestDeletionSparesTheLogOfAnotherTopic(t *testing.T) {
 	w.image = d.Apply(image.Position{Offset: w.image.At().Offset + 3})
 	w.ps.Publish(image.Diff(image.Empty(), w.image), w.image)
 	w.publish(&record.RemoveTopicRecord{TopicID: earlier.TopicID})
-	if strays := w.ps.dirs.InspectStrays(); len(strays) != 1 || strays[0].TopicID != topicID("orders") {
+	if strays := w.ps.dirs.Strays.Inspect(); len(strays) != 1 || strays[0].TopicID != topicID("orders") {
 		t.Errorf("got strays %+v, want the log of the other topic", strays)
 	}
 }

@@ -165,7 +165,7 @@ func TestOvercompactedFollowerIsIneligibleExactlyUntilItIsRebuilt(t *testing.T) 
 func TestOvercompactedFollowerReturnsIfItsCopyNeedsTheHighWatermarkToAdvance(t *testing.T) {
 	w := newResignedPair(t, false)
 	p, ps := w.replica(t), w.follower.ps
-	must(t, ps.dirs.BeginRepair(p.name, p.topicID, 0))
+	must(t, ps.dirs.Moves.BeginRepair(p.name, p.topicID, 0))
 	w.leader.led("orders").Log().SetHighWatermark(0) // The leader has restarted from an old checkpoint.
 	w.sync(t)
 	if ps.restoreDirAssignment(p, false); w.home(t) != directory {
@@ -182,7 +182,7 @@ func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
 			for range 200 {
 				w.leader.mustProduce("slow", 100)
 			}
-			must(t, ps.dirs.BeginRepair(slow, ps.getOpen(slow).topicID, 0))
+			must(t, ps.dirs.Moves.BeginRepair(slow, ps.getOpen(slow).topicID, 0))
 			ps.rebuilder.SetRate(0)
 			done := make(chan struct{})
 			go func() {
@@ -197,10 +197,10 @@ func TestOvercompactedFollowerDoesNotWaitForAnUnrelatedCopy(t *testing.T) {
 			}
 			ps.rebuilder.SetRate(500)
 			time.Sleep(time.Minute)
-			if synctest.Wait(); w.home(t) != directory || w.replica(t).stale() || !ps.dirs.Repairing(slow) {
+			if synctest.Wait(); w.home(t) != directory || w.replica(t).stale() || !ps.dirs.Moves.Repairing(slow) {
 				t.Errorf("leader %d: the follower did not become eligible during the other copy", leader)
 			}
-			if <-done; ps.dirs.Repairing(slow) {
+			if <-done; ps.dirs.Moves.Repairing(slow) {
 				t.Errorf("leader %d: the other copy did not finish", leader)
 			}
 		})

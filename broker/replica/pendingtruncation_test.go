@@ -223,7 +223,7 @@ func TestRepairInAFailedDirectoryIsNoLongerBlocked(t *testing.T) {
 	if _, err := c.swap(); !errors.Is(err, storage.ErrNoSpace) {
 		t.Fatalf("got %v on a full disk, want %v", err, storage.ErrNoSpace)
 	}
-	must(t, w.follower.ps.dirs.CancelMove(c.p.name)) // A failed directory also loses its copies without the partition's involvement.
+	must(t, w.follower.ps.dirs.Moves.Cancel(c.p.name)) // A failed directory also loses its copies without the partition's involvement.
 	w.follower.wantProblem()
 }
 

@@ -46,7 +46,7 @@ func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return errors.Join(ps.dirs.SetAside(strays...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
+		return errors.Join(ps.dirs.Stray(strays...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
 	})
 }
 
@@ -59,7 +59,7 @@ func (ps *Partitions) PublishSnapshot(c *image.Changes, im *image.Image) {
 		for _, g := range gone {
 			aside = append(aside, g.TopicPartition)
 		}
-		return ps.dirs.SetAside(aside...)
+		return ps.dirs.Stray(aside...)
 	})
 }
 
@@ -193,7 +193,7 @@ func (ps *Partitions) setStraysAside(im *image.Image) {
 		strays = append(strays, l.Partition)
 	}
 	// One call renames current and future logs, and writes the checkpoints once for all of them.
-	if err := ps.dirs.SetAside(strays...); err != nil {
+	if err := ps.dirs.Stray(strays...); err != nil {
 		ps.logger.Error("cannot rename stray log", "error", err)
 	}
 }
@@ -292,7 +292,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 			return err
 		}
 	}
-	if _, err := ps.dirs.Adopt(p.name, p.topicID, wanted); err != nil {
+	if _, err := ps.dirs.Moves.Adopt(p.name, p.topicID, wanted); err != nil {
 		return err
 	}
 	assigned := wanted

@@ -134,8 +134,8 @@ func TestCopyOutlastsAPreferredElection(t *testing.T) {
 	w.publish(elect("orders", 0, self))
 	w.maybeRepair(t) // It is too early for another handover.
 	*w.repairs.backoffs[p].resignedMs -= minResignationIntervalMs
-	if w.maybeRepair(t); controller.requests != 2 || !ps.dirs.Repairing(p.name) {
-		t.Fatalf("got %d requests for a handover, and the copy exists: %t", controller.requests, ps.dirs.Repairing(p.name))
+	if w.maybeRepair(t); controller.requests != 2 || !ps.dirs.Moves.Repairing(p.name) {
+		t.Fatalf("got %d requests for a handover, and the copy exists: %t", controller.requests, ps.dirs.Moves.Repairing(p.name))
 	}
 	w.publish(elect("orders", 0, other))
 	w.sync(t)

@@ -221,7 +221,7 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	none := core.RepairState{Self: ps.self, Leader: kafka.NoLeader}
 	state := ps.image.Load().Partition(p.topicID, p.name.Partition)
-	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Repairing(p.name)
+	corruption, begun := ps.dirs.CorruptionIn(p.name), ps.dirs.Moves.Repairing(p.name)
 	if corruption != nil && !p.needsCopy() {
 		corruption = nil
 	}
@@ -229,7 +229,7 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	lacksPrefix := l != nil && l.Tiering().State().LacksPrefix()
 	missesPrefix, stale := p.missesPrefix(), p.stale()
 	defective := corruption != nil || lacksPrefix || missesPrefix || stale
-	if _, future := ps.dirs.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || state == nil ||
+	if _, future := ps.dirs.Moves.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || state == nil ||
 		!hosts(state, ps.self) {
 		return none
 	}

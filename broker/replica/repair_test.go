@@ -305,7 +305,7 @@ func (w *pair) checkLogsMatch(t *testing.T) {
 	if a, b := content(t, want), content(t, got); !bytes.Equal(a, b) {
 		t.Fatalf("logs differ: the leader has %d bytes, the follower %d", len(a), len(b))
 	}
-	if w.follower.dirs.Repairing(tp("orders", 0)) {
+	if w.follower.dirs.Moves.Repairing(tp("orders", 0)) {
 		t.Error("the repair copy still exists")
 	}
 }
@@ -332,7 +332,7 @@ func TestCorruptFollowerIsRepaired(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
 	w.maybeRepair(t)
-	if w.follower.dirs.Repairing(p.name) {
+	if w.follower.dirs.Moves.Repairing(p.name) {
 		t.Fatal("an intact log is being repaired")
 	}
 	w.corruptBeyondRangeRepair(t)
@@ -380,7 +380,7 @@ func TestARepairWaits(t *testing.T) {
 			old := w.replica(t).Log()
 			obstacle.begin(t, w)
 			w.maybeRepair(t)
-			if p := w.replica(t); p.Log() != old || w.follower.dirs.Repairing(p.name) != obstacle.begun {
+			if p := w.replica(t); p.Log() != old || w.follower.dirs.Moves.Repairing(p.name) != obstacle.begun {
 				t.Fatal("the repair did not wait")
 			}
 			obstacle.end(t, w)
@@ -395,12 +395,12 @@ func TestARepairWaits(t *testing.T) {
 func TestLeaderDropsRepairCopy(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)
-	if w.openRepair(t, core.CopyAsConsumer); !w.follower.dirs.Repairing(p.name) {
+	if w.openRepair(t, core.CopyAsConsumer); !w.follower.dirs.Moves.Repairing(p.name) {
 		t.Fatal("there is no repair copy")
 	}
 	w.publish(elect("orders", 0, self))
 	w.maybeRepair(t)
-	if w.follower.dirs.Repairing(p.name) {
+	if w.follower.dirs.Moves.Repairing(p.name) {
 		t.Error("the repair copy still exists")
 	}
 }
@@ -435,7 +435,7 @@ func TestAnUnreadableFollowerIsRepaired(t *testing.T) {
 		t.Fatal("the log was opened despite the corruption", p.fault())
 	}
 	w.maybeRepair(t)
-	if w.follower.dirs.Repairing(tp("orders", 0)) {
+	if w.follower.dirs.Moves.Repairing(tp("orders", 0)) {
 		t.Fatal("the repair started from an unconfirmed image")
 	}
 	w.follower.ps.Confirm()
@@ -480,7 +480,7 @@ func TestLowDiskKeepsInSyncCopy(t *testing.T) {
 		}
 		w.leader.mustProduce("orders", 10)
 		d.set(low)
-		if w.maybeRepair(t); w.follower.dirs.Repairing(p.name) != counts {
+		if w.maybeRepair(t); w.follower.dirs.Moves.Repairing(p.name) != counts {
 			t.Errorf("copy up to offset %d: exists = %v, want the opposite", c.log.LogEnd(), !counts)
 		}
 		d.set(enough)

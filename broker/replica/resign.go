@@ -122,7 +122,7 @@ func (ps *Partitions) restoreDirAssignment(p *Partition, repairFailed bool) {
 	}
 	dir, ok := ps.dirs.DirectoryOf(p.name)
 	defective := p.missesPrefix() || p.needsCopy()
-	repaired := !ps.dirs.Repairing(p.name) && !defective && !p.overcompacted() && !p.awaitsPrefixHolder(state.ISR)
+	repaired := !ps.dirs.Moves.Repairing(p.name) && !defective && !p.overcompacted() && !p.awaitsPrefixHolder(state.ISR)
 	needed := state.Leader == kafka.NoLeader || !defective && p.overcompactedAnd((*core.Follower).NeededToCommit)
 	if ok && (needed || repaired || repairFailed && defective && p.CheckOnline() == nil) {
 		p.resignedAt = 0

@@ -147,7 +147,7 @@ func TestRepairSetsAsideWhatOnlyTheUnreadableLogHas(t *testing.T) {
 
 func TestRepairDoesNotReplaceALogThatStillHasToBeTruncated(t *testing.T) {
 	w := newPair(t)
-	if err := w.follower.dirs.BeginRepair(tp("orders", 0), topicID("orders"), 0); err != nil {
+	if err := w.follower.dirs.Moves.BeginRepair(tp("orders", 0), topicID("orders"), 0); err != nil {
 		t.Fatal(err)
 	}
 	w.loseFrom(t, 20)

@@ -94,10 +94,10 @@ func describe(l *storage.Log) core.Log {
 // compaction returns the offset below which this broker's cleaner may have changed the log, and the replica's current history.
 func (s *Scrubber) compaction(l *storage.Log) (cleanedEnd kafka.Offset, _ scrubbing.History) {
 	r, _ := s.state.get(keyOf(l))
-	if s.cfg.Dirs.BeingCleaned(l) {
+	if s.cfg.Dirs.Cleaner.Busy(l) {
 		cleanedEnd = l.ActiveBase()
 	}
-	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.CleanerCheckpoint(l.Partition()), l.Deletions().Note().Purge.End)
+	cleanedEnd = max(cleanedEnd, s.cfg.Dirs.Cleaner.Checkpoint(l.Partition()), l.Deletions().Note().Purge.End)
 	r.ObserveLog(describe(l), false)
 	r.CompactedEnd = max(r.CompactedEnd, cleanedEnd)
 	if r.Pass.FutileSearches >= core.MaxFutileSearches {

@@ -25,7 +25,7 @@ func (s *Scrubber) findingsOf(d repair.Damage) (all []scrubbing.Finding) {
 		State: scrubbing.Blocked, Detail: cmp.Or(d.Reason, "the replica must be copied from the leader"),
 	}
 	switch {
-	case d.State == repair.Repairing || s.cfg.Dirs.Repairing(d.Partition):
+	case d.State == repair.Repairing || s.cfg.Dirs.Moves.Repairing(d.Partition):
 		f.State, f.Detail = scrubbing.Repairing, d.Err.Error()
 	case d.State == repair.Unrecoverable:
 		f.State, f.Detail = scrubbing.Lost, "no intact copy exists"

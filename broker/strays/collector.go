@@ -71,7 +71,7 @@ func (c *Collector) Run(ctx context.Context) {
 	var due time.Time
 	interval, passes, count := backoff.Schedule{Initial: minInterval, Max: maxInterval}, 0, 0
 	for clock.Sleep(ctx, minInterval) {
-		if now := len(c.cfg.Dirs.Strays()); now != count {
+		if now := len(c.cfg.Dirs.Strays.List()); now != count {
 			passes, count, due = 0, now, time.Time{}
 		}
 		if c.cfg.Image().At().Offset < 0 || time.Now().Before(due) {
@@ -88,7 +88,7 @@ func (c *Collector) Run(ctx context.Context) {
 }
 
 func (c *Collector) pass(ctx context.Context) error {
-	strays := slices.DeleteFunc(c.cfg.Dirs.InspectStrays(), func(a storage.SetAside) bool { return a.TopicID.IsZero() })
+	strays := slices.DeleteFunc(c.cfg.Dirs.Strays.Inspect(), func(a storage.SetAside) bool { return a.TopicID.IsZero() })
 	return errors.Join(c.collectDeleted(ctx, strays), c.collectSuperseded(ctx, strays), c.releaseHolds(ctx), c.forgetPurges(ctx))
 }
 
@@ -129,7 +129,7 @@ func (c *Collector) collectDeleted(ctx context.Context, strays []storage.SetAsid
 		}
 		plan := c.planDeleted(strays, im)
 		c.cfg.Logger.Info("found the deletion of the topics of stray logs", "removed", len(plan.remove), "retained", len(plan.retain))
-		return errors.Join(c.cfg.Dirs.RemoveStrays(plan.remove...), c.cfg.Dirs.RetainStrays(c.cfg.RestoreWindow.Milliseconds(), plan.retain))
+		return errors.Join(c.cfg.Dirs.Strays.Remove(plan.remove...), c.cfg.Dirs.Strays.Retain(c.cfg.RestoreWindow.Milliseconds(), plan.retain))
 	})
 }
 
@@ -149,8 +149,8 @@ func (c *Collector) planDeleted(strays []storage.SetAside, im *image.Image) dele
 	if len(c.deletions.found) == 0 {
 		return plan
 	}
-	purged, retained := c.cfg.Dirs.PurgedTopics(), map[partitionKey]bool{}
-	for _, k := range c.cfg.Dirs.RetainedLogs() {
+	purged, retained := c.cfg.Dirs.Retained.Purges(), map[partitionKey]bool{}
+	for _, k := range c.cfg.Dirs.Retained.List() {
 		retained[partitionKey{k.TopicID, k.Partition}] = true
 	}
 	// Of several strays of a partition, the latest is the replica that the metadata describes.
@@ -181,12 +181,12 @@ func (c *Collector) planDeleted(strays []storage.SetAside, im *image.Image) dele
 
 // releaseHolds lets retained logs expire again after a restore that did not use them.
 func (c *Collector) releaseHolds(ctx context.Context) error {
-	asOfMs, found := c.cfg.Dirs.EndedHolds()
+	asOfMs, found := c.cfg.Dirs.Retained.EndedHolds()
 	if !found {
 		return nil
 	}
 	return c.confirmed(ctx, func(im *image.Image) error {
-		c.cfg.Dirs.ReleaseHolds(asOfMs, func(topic kafka.TopicID, id kafka.PartitionID) bool {
+		c.cfg.Dirs.Retained.ReleaseHolds(asOfMs, func(topic kafka.TopicID, id kafka.PartitionID) bool {
 			p := im.Partition(topic, id)
 			return p != nil && slices.Contains(p.Replicas, c.cfg.Self) && !complete(p)
 		})

@@ -44,7 +44,7 @@ func (c *Collector) measurePrefix(ctx context.Context, s *candidate) (_ measured
 	m, known := c.prefixOf(s.ID)
 	if end := min(s.leader.Start, s.EndOffset); !known || m.end != end {
 		m.end = end
-		if m.StrayPrefix, err = c.cfg.Dirs.MeasureStrayPrefix(s.SetAside, end); err != nil {
+		if m.StrayPrefix, err = c.cfg.Dirs.Strays.MeasurePrefix(s.SetAside, end); err != nil {
 			return measuredPrefix{end: kafka.NoOffset}, fmt.Errorf("read stray log %s: %w", s.Path, err)
 		}
 	}

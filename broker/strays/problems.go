@@ -11,7 +11,7 @@ import (
 func (c *Collector) Problems() []problem.Problem {
 	im := c.cfg.Image()
 	var all []problem.Problem
-	for _, a := range c.cfg.Dirs.Strays() {
+	for _, a := range c.cfg.Dirs.Strays.List() {
 		p := problem.Problem{
 			Kind: problem.StrayLogs, Partitions: []string{a.TopicPartition().String()},
 			Summary: fmt.Sprintf("broker %d keeps stray logs that it cannot prove to be obsolete", c.cfg.Self),

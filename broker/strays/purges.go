@@ -40,10 +40,10 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 	for id := range c.deletions.found {
 		deleted[id], urgent[id] = true, true
 	}
-	for _, k := range c.cfg.Dirs.RetainedLogs() {
+	for _, k := range c.cfg.Dirs.Retained.List() {
 		deleted[k.TopicID] = true
 	}
-	for _, p := range c.cfg.Dirs.PurgedTopics() {
+	for _, p := range c.cfg.Dirs.Retained.Purges() {
 		if deleted[p.TopicID] { // The purge may have reached this broker before the deletion did.
 			urgent[p.TopicID] = true
 		}
@@ -74,7 +74,7 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 		}
 		for _, p := range purged {
 			if deleted[p.TopicID] && im.Topic(p.TopicID) == nil {
-				c.cfg.Dirs.LearnPurge(p)
+				c.cfg.Dirs.Retained.LearnPurge(p)
 			}
 		}
 	}
@@ -112,12 +112,12 @@ func (c *Collector) request(ctx context.Context, to kafka.BrokerID, req kmsg.Req
 // forgetPurges drops the purges of topics that exist again. Confirmation excludes a purge that has only overtaken its topic's deletion.
 func (c *Collector) forgetPurges(ctx context.Context) error {
 	im := c.cfg.Image()
-	existing := slices.DeleteFunc(c.cfg.Dirs.PurgedTopics(), func(p logdirs.PurgedTopic) bool { return im.Topic(p.TopicID) == nil })
+	existing := slices.DeleteFunc(c.cfg.Dirs.Retained.Purges(), func(p logdirs.PurgedTopic) bool { return im.Topic(p.TopicID) == nil })
 	if len(existing) == 0 {
 		return nil
 	}
 	return c.confirmed(ctx, func(im *image.Image) error {
-		c.cfg.Dirs.ForgetPurges(func(p logdirs.PurgedTopic) bool { return slices.Contains(existing, p) && im.Topic(p.TopicID) != nil })
+		c.cfg.Dirs.Retained.ForgetPurges(func(p logdirs.PurgedTopic) bool { return slices.Contains(existing, p) && im.Topic(p.TopicID) != nil })
 		return nil
 	})
 }

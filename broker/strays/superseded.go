@@ -59,7 +59,7 @@ func (c *Collector) collectSuperseded(ctx context.Context, strays []storage.SetA
 				prefixes[s.ID] = m
 			case deletion.KeepUniqueStray:
 				c.cfg.Logger.Warn("keeping a stray log that has records that the leader lacks", "path", s.Path, "id", s.ID)
-				errs = append(errs, c.cfg.Dirs.MarkStrayUnique(s.ID))
+				errs = append(errs, c.cfg.Dirs.Strays.MarkUnique(s.ID))
 			}
 		}
 	}
@@ -78,7 +78,7 @@ func (c *Collector) collectSuperseded(ctx context.Context, strays []storage.SetA
 				ids = append(ids, s.ID)
 			}
 		}
-		return c.cfg.Dirs.RemoveStrays(ids...)
+		return c.cfg.Dirs.Strays.Remove(ids...)
 	}))...)
 }
 

@@ -157,7 +157,7 @@ func (g *TruncationGuard) blockages() map[blocker]blockage {
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.blocked, func(b blocker, why blockage) bool {
 		s := b.r.p.State()
-		if b.by == byRepair && !g.dirs.Repairing(b.r.p.Name()) { // The log directory has failed.
+		if b.by == byRepair && !g.dirs.Moves.Repairing(b.r.p.Name()) { // The log directory has failed.
 			return true
 		}
 		return s.Fault != nil && !s.Unopenable || b.by == byTruncation && s.Epoch != why.epoch

@@ -56,7 +56,7 @@ func (r *Replica) MoveTo(to kafka.DirectoryID) error {
 	}
 	name := r.p.Name()
 	at, _ := r.dirs.DirectoryOf(name)
-	if future, moving := r.dirs.FutureIn(name); moving {
+	if future, moving := r.dirs.Moves.FutureIn(name); moving {
 		if future.ID == to {
 			return nil
 		}
@@ -71,10 +71,10 @@ func (r *Replica) MoveTo(to kafka.DirectoryID) error {
 	if at == to {
 		return nil
 	}
-	if err := r.dirs.BeginMove(name, to); err != nil {
+	if err := r.dirs.Moves.Begin(name, to); err != nil {
 		return err
 	}
-	future, _ := r.dirs.FutureIn(name)
+	future, _ := r.dirs.Moves.FutureIn(name)
 	r.client.Log.Info("log directory move started", "partition", name, "to", future.Path)
 	r.addMove(&Move{r: r, to: to, alignedAt: r.truncations.Load()}, future.Path)
 	return nil
@@ -82,8 +82,8 @@ func (r *Replica) MoveTo(to kafka.DirectoryID) error {
 
 // ResumeMove resumes a move that was in progress when the broker stopped, if there is one, and returns its target directory.
 func (r *Replica) ResumeMove() (to kafka.DirectoryID, moving bool) {
-	future, moving := r.dirs.FutureIn(r.p.Name())
-	if !moving || r.dirs.Repairing(r.p.Name()) {
+	future, moving := r.dirs.Moves.FutureIn(r.p.Name())
+	if !moving || r.dirs.Moves.Repairing(r.p.Name()) {
 		return kafka.DirectoryUnassigned, false
 	}
 	r.client.Log.Info("log directory move resumed", "partition", r.p.Name(), "to", future.Path)

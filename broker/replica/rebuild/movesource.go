@@ -18,7 +18,7 @@ import (
 var errMoveFull = errors.New("the disk of the target log directory is almost full")
 
 // Log implements Copy. It returns logdirs.ErrNoLog once the future log is gone.
-func (m *Move) Log() (*storage.Log, error) { return m.r.dirs.Future(m.r.p.Name()) }
+func (m *Move) Log() (*storage.Log, error) { return m.r.dirs.Moves.Future(m.r.p.Name()) }
 
 // CatchUp implements Copy. If there is nothing to copy, it reports the target directory to the controllers. The copy is ready once the image shows that
 // directory.
@@ -30,7 +30,7 @@ func (m *Move) CatchUp(context.Context) (n int, ready bool, err error) {
 	if n, err = m.copyShared(); err != nil || n > 0 {
 		return n, false, err
 	}
-	if l := r.p.Log(); l == nil || r.dirs.BeingCleaned(l) {
+	if l := r.p.Log(); l == nil || r.dirs.Cleaner.Busy(l) {
 		return 0, false, nil
 	}
 	im := r.client.Image()
@@ -47,7 +47,7 @@ func (m *Move) copyShared() (int, error) {
 	p := m.r.p
 	p.Role().RLock()
 	defer p.Role().RUnlock()
-	if p.State().Fault != nil || p.Log() == nil || m.r.dirs.BeingCleaned(p.Log()) {
+	if p.State().Fault != nil || p.Log() == nil || m.r.dirs.Cleaner.Busy(p.Log()) {
 		return 0, nil
 	}
 	return m.copyChunk()
@@ -62,7 +62,7 @@ func (m *Move) copyChunk() (int, error) {
 	}
 	if gap, ok := future.Gap(); ok { // The copy must not replace the intact log, so the move ends.
 		lost := fmt.Errorf("the future log of %s has lost records from offset %d: %w", r.p.Name(), gap, logdirs.ErrNoLog)
-		return 0, errors.Join(lost, r.dirs.StrayFuture(r.p.Name()))
+		return 0, errors.Join(lost, r.dirs.Moves.StrayFuture(r.p.Name()))
 	}
 	if c := future.Config(); c.FlushMessages == 1 { // No acknowledgment depends on the copy, and the swap flushes it.
 		c.FlushMessages = math.MaxInt64
@@ -100,7 +100,7 @@ func (m *Move) align(l, future *storage.Log) error {
 		return nil
 	}
 	if future.TopicID() != r.p.TopicID() {
-		return errors.Join(logdirs.ErrNoLog, r.dirs.StrayFuture(r.p.Name()))
+		return errors.Join(logdirs.ErrNoLog, r.dirs.Moves.StrayFuture(r.p.Name()))
 	}
 	if err := r.guard.truncateFutureLog(l, future); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (m *Move) setAside() error { return nil }
 
 // check accepts any role, because the source of the records is the replica's own log.
 func (m *Move) check() error {
-	if to, moving := m.r.dirs.FutureIn(m.r.p.Name()); m.r.p.State().Fault != nil || !moving || to.ID != m.to {
+	if to, moving := m.r.dirs.Moves.FutureIn(m.r.p.Name()); m.r.p.State().Fault != nil || !moving || to.ID != m.to {
 		return errMoveCanceled
 	}
 	return nil
@@ -173,7 +173,7 @@ func (m *Move) seal() (copied int, sealed bool, err error) {
 	if err != nil || future.LogEnd() != m.r.p.Log().LogEnd() {
 		return copied, false, err
 	}
-	to, moving := m.r.dirs.FutureIn(m.r.p.Name())
+	to, moving := m.r.dirs.Moves.FutureIn(m.r.p.Name())
 	if !moving { // The target directory has failed.
 		return copied, false, logdirs.ErrNoLog
 	}

@@ -56,7 +56,7 @@ func (r *Replica) Repair(ctx context.Context, method core.RepairMethod) error {
 func (r *Replica) DropRepair() {
 	r.p.Role().Lock()
 	defer r.p.Role().Unlock()
-	if !r.dirs.Repairing(r.p.Name()) {
+	if !r.dirs.Moves.Repairing(r.p.Name()) {
 		return
 	}
 	if err := r.removeCopy(); err != nil {
@@ -68,7 +68,7 @@ func (r *Replica) DropRepair() {
 func (r *Replica) removeCopy() error {
 	r.guard.unblock(blocker{r, byRepair})
 	r.prefixAside.Store(nil)
-	return r.dirs.CancelMove(r.p.Name())
+	return r.dirs.Moves.Cancel(r.p.Name())
 }
 
 // RepairCopy is a Copy that fetches from the leader of one epoch. The caller must close it, which closes only its connection.
@@ -108,8 +108,8 @@ func (r *Replica) OpenRepair(ctx context.Context, method core.RepairMethod) (Rep
 // repairLog returns the log of the repair copy. It creates one if no usable copy exists.
 func (r *Replica) repairLog(ctx context.Context, leader kafka.BrokerID) (*storage.Log, error) {
 	name := r.p.Name()
-	if r.dirs.Repairing(name) {
-		l, err := r.dirs.Future(name) // loads the copy after a restart, without holding Role
+	if r.dirs.Moves.Repairing(name) {
+		l, err := r.dirs.Moves.Future(name) // loads the copy after a restart, without holding Role
 		if err == nil && l.Err() == nil && l.TopicID() == r.p.TopicID() {
 			return l, nil
 		}
@@ -125,14 +125,14 @@ func (r *Replica) repairLog(ctx context.Context, leader kafka.BrokerID) (*storag
 	}
 	r.p.Role().Lock()
 	defer r.p.Role().Unlock()
-	_, moving := r.dirs.FutureIn(name)
+	_, moving := r.dirs.Moves.FutureIn(name)
 	if s := r.p.State(); moving || s.Fault != nil && !s.Unopenable {
 		return nil, fmt.Errorf("partition %s is being moved or was removed from this broker", name)
 	}
-	if err := r.dirs.BeginRepair(name, r.p.TopicID(), leaderBytes); err != nil {
+	if err := r.dirs.Moves.BeginRepair(name, r.p.TopicID(), leaderBytes); err != nil {
 		return nil, err
 	}
-	return r.dirs.Future(name)
+	return r.dirs.Moves.Future(name)
 }
 
 // fetchedCopy fills a repair copy from the leader of one epoch.

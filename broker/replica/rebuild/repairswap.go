@@ -42,7 +42,7 @@ func (c *replicaCopy) CatchUp(ctx context.Context) (n int, ready bool, err error
 
 // setAside sets aside what the files of the old log have beyond the records that they share with the copy.
 func (c *replicaCopy) setAside() error {
-	tail, err := c.r.dirs.UnreadableTail(c.log)
+	tail, err := c.r.dirs.Moves.UnreadableTail(c.log)
 	if err == nil {
 		err = c.r.guard.PreserveTail(tail, core.CommitmentFrom(tail.Start, tail.HighWatermark))
 	}
@@ -51,7 +51,7 @@ func (c *replicaCopy) setAside() error {
 }
 
 func (c *replicaCopy) check() error {
-	if !c.r.p.State().Unopenable || !c.r.dirs.Repairing(c.r.p.Name()) {
+	if !c.r.p.State().Unopenable || !c.r.dirs.Moves.Repairing(c.r.p.Name()) {
 		return ErrLeaderChanged
 	}
 	return nil
@@ -61,7 +61,7 @@ func (c *replicaCopy) seal() (int, bool, error) { return 0, true, nil }
 
 // finish fails if the old log has been opened after all, because that log may have grown.
 func (c *replicaCopy) finish() (*storage.Log, error) {
-	l, err := c.r.dirs.FinishRepair(c.r.p.Name())
+	l, err := c.r.dirs.Moves.FinishRepair(c.r.p.Name())
 	if err != nil {
 		return nil, err
 	}
@@ -85,12 +85,12 @@ type consumerCopy struct {
 // CatchUp implements Copy.
 func (c *consumerCopy) CatchUp(ctx context.Context) (n int, ready bool, err error) {
 	got, err := c.fetch(ctx)
-	return got.bytes, got.matched && c.log.LogEnd() >= got.highWatermark && !c.r.dirs.BeingCleaned(c.r.p.Log()), err
+	return got.bytes, got.matched && c.log.LogEnd() >= got.highWatermark && !c.r.dirs.Cleaner.Busy(c.r.p.Log()), err
 }
 
 // check requires that the replica still follows the leader from which the copy was fetched. A leader must never exchange its log for another's.
 func (c *consumerCopy) check() error {
-	if s := c.r.p.State(); s.Leads || s.Epoch != c.follower.Epoch() || s.Fault != nil || !c.r.dirs.Repairing(c.r.p.Name()) {
+	if s := c.r.p.State(); s.Leads || s.Epoch != c.follower.Epoch() || s.Fault != nil || !c.r.dirs.Moves.Repairing(c.r.p.Name()) {
 		return ErrLeaderChanged
 	}
 	return nil

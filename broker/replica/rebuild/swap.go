@@ -94,7 +94,7 @@ func (r *Replica) Swap(c Copy) (n int, done bool, err error) {
 
 // replaceOpenLog implements Copy.finish for a replica whose log is open. repair is false for a move.
 func (r *Replica) replaceOpenLog(repair bool) error {
-	l, err := r.dirs.FinishMove(r.p.Name())
+	l, err := r.dirs.Moves.Finish(r.p.Name())
 	if l != nil { // After an error, l is the old log, which may have been reopened.
 		r.p.SwitchLog(l, repair)
 		r.pending.Store(nil)

@@ -26,9 +26,7 @@ func (d *Dirs) CheckFiles() error {
 		}
 		errs = append(errs, dir.restoreMeta(d.o.Logger))
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.purgedChanged = d.purgedChanged || len(d.purgedTopics) > 0
+	d.Retained.rewritePurged()
 	return errors.Join(errs...)
 }
 

@@ -3,7 +3,7 @@ package logdirs
 import (
 	"fmt"
 	"hash/maphash"
-	"maps"
+	"slices"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -49,7 +49,7 @@ func (d *Dirs) hashOffsets(dir *directory, name string) (sum uint64) {
 		future bool
 		at     kafka.Offset
 	}
-	for _, e := range d.allEntries() {
+	for _, e := range slices.Collect(d.entries) {
 		if e.parent == dir {
 			sum += maphash.Comparable(checkpointSeed, placed{e.partition, e.future, e.offset(name)})
 		}
@@ -76,12 +76,10 @@ func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offs
 // offsets returns the current content for a checkpoint file of a directory.
 func (d *Dirs) offsets(dir *directory, name string) checkpoint.Offsets {
 	if name == checkpoint.Cleaner {
-		d.mu.RLock()
-		defer d.mu.RUnlock()
-		return maps.Clone(d.cleaner.offsets[dir])
+		return d.Cleaner.cleanedIn(dir)
 	}
 	offsets := checkpoint.Offsets{}
-	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir && !d.isRepairCopy(e) }) {
+	for _, e := range d.listAll(func(e *logEntry) bool { return e.parent == dir && !d.Moves.isRepairCopy(e) }) {
 		if at := e.offset(name); at != kafka.NoOffset {
 			offsets[e.partition] = at
 		}
@@ -121,11 +119,11 @@ func (e *logEntry) offset(name string) kafka.Offset {
 
 // lowerRecoveryPoint durably checkpoints a lower recovery point for one log. It must be called before the log's bytes are removed.
 func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
-	if d.isRepairCopy(e) {
+	if d.Moves.isRepairCopy(e) {
 		return nil // The checkpoint entry belongs to the corrupt log.
 	}
 	dir := e.parent
-	d.lowerCleaned(e, to)
+	d.Cleaner.lowerCleaned(e, to)
 	dir.writing.Lock()
 	defer dir.writing.Unlock()
 	offsets := d.offsets(dir, checkpoint.RecoveryPoint)
@@ -135,9 +133,7 @@ func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
 
 // saveStart writes the log start offset checkpoint of the directory that contains a partition.
 func (d *Dirs) saveStart(p kafka.TopicPartition) error {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil {
 		return fmt.Errorf("%s: %w", p, ErrNoLog)
 	}

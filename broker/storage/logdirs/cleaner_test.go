@@ -27,8 +27,8 @@ func TestPacingDelaysEachPassForALimitedTime(t *testing.T) {
 				mustSucceed(t, l.Roll(time.Now().UnixMilli()))
 			}
 			started := time.Now()
-			d.cleanDirtiest(t.Context(), t.Context())
-			if at := d.cleaned(d.partitions[part("t", 0)]); at != l.LogEnd() || time.Since(started) != maxPassDelay {
+			d.Cleaner.cleanDirtiest(t.Context(), t.Context())
+			if at := d.Cleaner.cleaned(d.partitions[part("t", 0)]); at != l.LogEnd() || time.Since(started) != maxPassDelay {
 				t.Errorf("pass %d reached offset %d after %v, want %d after %v", pass, at, time.Since(started), l.LogEnd(), maxPassDelay)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
 
@@ -33,4 +34,19 @@ func (e *logEntry) corruption() *storage.Corruption {
 		return nil
 	}
 	return storage.CorruptionOf(e.partition, e.err, e.start)
+}
+
+// MarkRepairNeeded records that a log may need a repair.
+func (d *Dirs) MarkRepairNeeded() { d.mayNeedRepair.Store(true) }
+
+// MayNeedRepair reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
+func (d *Dirs) MayNeedRepair() bool { return d.mayNeedRepair.Load() }
+
+// CorruptionIn returns the known corruption of one partition, or nil if there is none.
+func (d *Dirs) CorruptionIn(p kafka.TopicPartition) *storage.Corruption {
+	e := d.entry(p)
+	if e == nil || e.parent.offline() != nil {
+		return nil
+	}
+	return e.corruption()
 }

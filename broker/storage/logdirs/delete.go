@@ -9,30 +9,46 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
-	"kvorum/internal/periodic"
 )
 
 // Delete removes the logs of the given partitions and renames their directories. Run, in this or a later process, deletes the files after
 // file.delete.delay.ms. The renames are durable when Delete returns. Each call fsyncs the affected log directories and may rewrite their three
 // checkpoints, so callers should pass all partitions in one call. Later operations on the logs fail. Unknown partitions are skipped.
 // If a rename fails on a full disk, Delete returns the error and Run retries the rename.
-func (d *Dirs) Delete(ps ...kafka.TopicPartition) error { return d.removeLogs(deleting, ps) }
+func (d *Dirs) Delete(ps ...kafka.TopicPartition) error {
+	return d.removeLogs(deleting, ps, func(_ int, e *logEntry) (bool, error) { return d.closeAndRename(e, deleting) })
+}
 
-// Stray removes the log of a partition and renames its directory with the suffix -stray. The log may have been classified as a stray by mistake, so only
-// RemoveStrays deletes it. However, a directory that has neither records nor a topic ID is deleted, because a power loss interrupted its creation.
-func (d *Dirs) Stray(p kafka.TopicPartition) error { return d.SetAside(p) }
+// DeleteAndRetain removes the logs of deleted topics like Delete, but hands them to Retained for keepMs, unless a purge covers them.
+func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
+	ps := make([]kafka.TopicPartition, len(logs))
+	for i, k := range logs {
+		ps[i] = kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
+	}
+	logs = slices.Clone(logs) // A failed rename is retried after the call has returned.
+	return d.removeLogs(deleting, ps, func(i int, e *logEntry) (bool, error) {
+		if d.Retained.isPurged(&logs[i]) {
+			return d.closeAndRename(e, deleting)
+		}
+		return d.Retained.retain(e, logs[i], keepMs)
+	})
+}
 
-// SetAside is like Stray for multiple partitions. Like Delete, it fsyncs each affected log directory and updates its checkpoints once.
-func (d *Dirs) SetAside(ps ...kafka.TopicPartition) error { return d.removeLogs(stray, ps) }
+// Stray removes logs like Delete, but renames their directories with the suffix -stray. A log may have been classified as a stray by mistake, so only
+// Strays.Remove deletes it. However, a directory that has neither records nor a topic ID is deleted, because a power loss interrupted its creation.
+func (d *Dirs) Stray(ps ...kafka.TopicPartition) error {
+	return d.removeLogs(stray, ps, func(_ int, e *logEntry) (bool, error) { return d.closeAndRename(e, stray) })
+}
 
-func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition) error {
+// removeLogs detaches the log of each partition ps[i] and passes it to rename. Future logs get names of the given kind.
+func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition, rename func(i int, e *logEntry) (done bool, err error)) error {
 	var errs []error
 	renamed := renames{}
 	d.releaseFromWAL(ps)
-	for _, p := range ps {
-		errs = append(errs, d.dropFuture(p, kind))
+	for i, p := range ps {
+		errs = append(errs, d.Moves.drop(p, kind))
 		if e := d.detach(p); e != nil {
-			errs = append(errs, d.remove(e, renamed, func() (bool, error) { return d.closeAndRename(e, kind) }))
+			errs = append(errs, d.remove(e, renamed, func() (bool, error) { return rename(i, e) }))
 		}
 	}
 	return errors.Join(append(errs, d.syncRenamed(renamed)...)...)
@@ -98,7 +114,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 			return false, nil
 		}
 	}
-	d.dropCleaned(e)
+	d.Cleaner.dropCleaned(e)
 	if _, err := d.o.FS.Stat(d.o.FS.PathJoin(e.parent.Path, e.name)); errors.Is(err, os.ErrNotExist) {
 		d.dropTopicIDs(e.parent, e)
 		return true, nil // Another program has removed the directory.
@@ -137,7 +153,7 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	fs, parent := d.o.FS, e.parent
 	var described strayMetadata
 	if kind == stray {
-		described = d.describeAsStray(e, name)
+		described = d.Strays.writeDescription(e, name)
 	}
 	if err := fs.Rename(fs.PathJoin(parent.Path, e.name), fs.PathJoin(parent.Path, name)); err != nil {
 		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
@@ -152,11 +168,9 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 		} else {
 			size, _ = storage.SizeIn(fs, fs.PathJoin(parent.Path, name)) // A log that cannot be measured counts as used space until it is deleted.
 		}
-		d.mu.Lock()
-		d.scheduleDeleteOf(size, parent, name, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
-		d.mu.Unlock()
+		d.deleter.addDir(parent, name, size, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	} else {
-		s := d.addStray(e, described)
+		s := d.Strays.add(e, described)
 		d.o.Logger.Warn("renamed a log to a stray", "path", fs.PathJoin(parent.Path, name), "id", s.id, "reason", described.Reason)
 	}
 	return nil
@@ -165,9 +179,7 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 // HoldsOtherTopic reports whether the log of a partition is not known to belong to a topic. A log that has never been opened may be left from another
 // topic with the same name.
 func (d *Dirs) HoldsOtherTopic(p kafka.TopicPartition, topic kafka.TopicID) bool {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil {
 		return false
 	}
@@ -178,62 +190,9 @@ func (d *Dirs) HoldsOtherTopic(p kafka.TopicPartition, topic kafka.TopicID) bool
 	return err != nil || id != topic
 }
 
-// foundDelayMs is the deletion delay for a directory that an earlier process marked for deletion. The topic's config no longer exists, so this is the
-// default of file.delete.delay.ms.
-const foundDelayMs = 60_000
-
-// pendingDelete is a directory or file that is scheduled for deletion.
-type pendingDelete struct {
-	parent *directory
-	path   string
-	atMs   int64
-	bytes  int64 // included in parent.deletingBytes
-}
-
-// scheduleDelete schedules the deletion of a directory. d.mu must be held.
-func (d *Dirs) scheduleDelete(parent *directory, name string, delayMs int64) {
-	d.scheduleDeleteOf(0, parent, name, delayMs)
-}
-
-// scheduleDeleteOf is scheduleDelete for a directory whose size is known. Describe reports the size until the directory has been deleted.
-func (d *Dirs) scheduleDeleteOf(bytes int64, parent *directory, name string, delayMs int64) {
-	parent.deletingBytes.Add(bytes)
-	d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent, d.o.FS.PathJoin(parent.Path, name), d.nowMs() + delayMs, bytes})
-}
-
-// runPendingDeletes deletes the paths that are due. On a disk that is low on space it deletes all pending paths. A reader that holds one of the files
-// can continue until it releases the file.
-func (d *Dirs) runPendingDeletes() {
-	now := d.nowMs()
-	var due []pendingDelete
-	d.mu.Lock()
-	d.pendingDeletes = slices.DeleteFunc(d.pendingDeletes, func(x pendingDelete) bool {
-		if x.atMs > now && !x.parent.low() {
-			return false
-		}
-		due = append(due, x)
-		return true
-	})
-	d.mu.Unlock()
-	for _, x := range due {
-		if x.parent.offline() != nil {
-			continue // The next startup finds it again.
-		}
-		// RemoveAll also accepts a plain file, and a path that was already deleted with its directory.
-		if err := d.o.FS.RemoveAll(x.path); err != nil {
-			d.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)
-		} else {
-			periodic.FileDeletion.Done()
-		}
-		x.parent.deletingBytes.Add(-x.bytes)
-	}
-}
-
 // KeepAsStray is like Stray for an open log whose records the caller still needs to read.
 func (d *Dirs) KeepAsStray(l *storage.Log) (*storage.StrayLog, error) {
-	d.mu.RLock()
-	e := d.partitions[l.Partition()]
-	d.mu.RUnlock()
+	e := d.entry(l.Partition())
 	if e == nil {
 		return nil, fmt.Errorf("retain %s: %w", l.Partition(), ErrNoLog)
 	}

@@ -127,7 +127,7 @@ func TestBadSectorInADerivedFile(t *testing.T) {
 
 func TestMissingBatchCondemnsOnlyItsOffsets(t *testing.T) {
 	x := newLedger(t)
-	mustSucceed(t, x.d.setCleaned(x.d.partitions[part("t", 0)], 0))
+	mustSucceed(t, x.d.Cleaner.setCleaned(x.d.partitions[part("t", 0)], 0))
 	x.stop()
 	var rest []byte
 	for v := range batch.AllValidated(x.read(segmentPath(12))) {

@@ -73,7 +73,7 @@ func newLedger(t *testing.T) *ledger {
 		x.produce(8, epoch)
 		x.end(8, true, epoch)
 		mustSucceed(t, x.l.Deletions().AdvanceDurably(kafka.Offset(min(epoch, 3))))
-		mustSucceed(t, x.d.setCleaned(x.d.partitions[part("t", 0)], kafka.Offset(epoch)))
+		mustSucceed(t, x.d.Cleaner.setCleaned(x.d.partitions[part("t", 0)], kafka.Offset(epoch)))
 		x.persist()
 	}
 	return x
@@ -391,7 +391,7 @@ func TestOlderCheckpointsDoNotApplyToANamesake(t *testing.T) {
 	overwriteFile(t, x.mem, "/a/"+checkpoint.LogStart, string(start))
 	overwriteFile(t, x.mem, "/a/"+checkpoint.Cleaner, string(cleaned))
 	x.open()
-	if at := x.d.cleaned(x.d.partitions[part("t", 0)]); x.l.LogStart() != 0 || at != kafka.NoOffset {
+	if at := x.d.Cleaner.cleaned(x.d.partitions[part("t", 0)]); x.l.LogStart() != 0 || at != kafka.NoOffset {
 		t.Errorf("the new log starts at offset %d and counts as compacted up to offset %d", x.l.LogStart(), at)
 	}
 }

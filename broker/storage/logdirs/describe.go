@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/errcode"
 )
 
 // DirectoryState describes a log directory for DescribeLogDirs.
@@ -99,9 +100,7 @@ func (d *Dirs) describe(e *logEntry) ReplicaState {
 // futureLag returns how far a future log is behind the current log, or -1 if the current log is not open (ReplicaManager.getLogEndOffsetLag). The
 // future log may briefly be ahead during a truncation.
 func (d *Dirs) futureLag(p kafka.TopicPartition, future *storage.Log) int64 {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil || e.log.Load() == nil {
 		return -1
 	}
@@ -120,3 +119,14 @@ func (d *Dirs) SizeOf() (open int, bytes int64) {
 
 // OverFileLimit reports whether the number of open log files exceeds OpenFiles because all of them are in use.
 func (d *Dirs) OverFileLimit() bool { return d.files.OverLimit() }
+
+// DirectoryAt returns the ID of the log directory with the given path, as reported by DescribeLogDirs. It returns LOG_DIR_NOT_FOUND if the path is
+// not in log.dirs, and KAFKA_STORAGE_ERROR if the directory is offline (LogManager.isLogDirOnline).
+func (d *Dirs) DirectoryAt(path string) (kafka.DirectoryID, error) {
+	for _, dir := range d.dirs {
+		if dir.Path == path {
+			return dir.ID, dir.offline()
+		}
+	}
+	return kafka.DirectoryUnassigned, errcode.New(errcode.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
+}

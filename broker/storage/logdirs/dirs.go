@@ -111,58 +111,46 @@ var DefaultTimes = Times{
 // space or file descriptors does not count as a disk failure. Only the logs that failed to write go offline, and Run reopens them from their files as
 // soon as the resource is available. As a disk fills up, some writers are rejected earlier than others (see storage.Writer).
 //
-// Lock order: Dirs.mu is held only to access the maps, never during a call to a log or during file I/O. logEntry.mu is held while a log is opened or
-// removed, and is acquired before the log's own locks.
+// The package comment describes the owners and the lock order.
 type Dirs struct {
-	o      Options
-	steady clock.Steady
-	files  *storage.Files
-	dirs   []*directory
+	environment
+	Retained  *Retained
+	Strays    *Strays
+	Moves     *Moves
+	Cleaner   *Cleaner
+	Retention *Retention
+
+	files *storage.Files
 
 	mu         sync.RWMutex
 	partitions map[kafka.TopicPartition]*logEntry
-	// futures contains the future logs of the moves between log directories that are in progress.
-	futures map[kafka.TopicPartition]*logEntry
 	// preferred contains the preferred log directories of partitions that are not on this broker yet.
 	preferred map[kafka.TopicPartition]*directory
 	// failedRemovals contains the removed logs that could not be renamed yet, by the name of their directory.
 	failedRemovals map[string]failedRemoval
-	// pendingDeletes contains the paths that are scheduled for deletion. retained contains the logs of deleted topics that can still be restored.
-	pendingDeletes []pendingDelete
-	retained       map[retainedID]*retainedEntry
-	// purgedTopics lists the topics whose logs must not be retained, oldest first. purgedChanged is true until savePurged has written it.
-	purgedTopics  Purges
-	purgedChanged bool
-	// strays contains the stray logs by ID, and adopting those that PrepareAdoption has chosen. strayIO is held during any I/O on a stray, and is acquired
-	// before mu.
-	strays   map[string]*strayEntry
-	adopting map[retainedID]*strayEntry
-	strayIO  sync.Mutex
-	// nextEvictionMs is when disk space is next checked for retained logs. Only maintainRetained uses it.
-	nextEvictionMs int64
 	// unflushed is the set of logs that need a flush after a roll or a truncation. exhausted is the set of logs that are waiting for disk space or a
 	// file descriptor.
 	unflushed, exhausted map[*storage.Log]bool
 	uncreated            []*logEntry  // new logs that may not have a directory yet
 	firstAppends         atomic.Int64 // number of logs that have received their first segment file
-	lastRetentionMs      atomic.Int64 // time of the last retention check
 	rebuilds             atomic.Int64
-	cleaner              cleanState
-
-	tuning atomic.Pointer[Tuning]
-	tuned  chan struct{} // signaled when tuning changes, which may change the number of cleaners
-
-	permits        permits
-	retentionDue   atomic.Bool   // a confirmation has failed, or a claim is waiting
-	earlyRetention chan struct{} // signaled to run retention before its interval has elapsed
 
 	mayNeedRepair atomic.Bool // a log may need, or has needed, a repair
 	openFailed    atomic.Bool // a log may have failed to open
 	flushes       atomic.Bool // at least one log has had flush.ms set
 
-	failures    chan *directory // receives each directory at most once
-	wake        chan struct{}   // signaled when unflushed is not empty
-	wakeCreator chan struct{}   // signaled when uncreated is not empty
+	wake        chan struct{} // signaled when unflushed is not empty
+	wakeCreator chan struct{} // signaled when uncreated is not empty
+}
+
+// environment is what Dirs shares with its owners. Its methods acquire none of their locks.
+type environment struct {
+	o        Options
+	steady   clock.Steady
+	dirs     []*directory
+	tuning   atomic.Pointer[Tuning]
+	failures chan *directory // receives each directory at most once
+	deleter  *deleter
 }
 
 // directory is one entry of log.dirs.
@@ -204,7 +192,7 @@ type directory struct {
 type logEntry struct {
 	partition kafka.TopicPartition
 	parent    *directory
-	future    bool                        // in Dirs.futures instead of Dirs.partitions
+	future    bool                        // in Moves.futures instead of Dirs.partitions
 	log       atomic.Pointer[storage.Log] // nil until first use
 	id        atomic.Pointer[idRecord]    // nil unless the inventory stands in for partition.metadata
 	// outgrewOffsetMap is true if the keys of the latest compaction did not fit in the offset map.
@@ -231,15 +219,20 @@ type logEntry struct {
 // directory is usable. If two directories contain the same partition, Open returns an error that names both. The caller must close the result.
 func Open(o Options) (*Dirs, error) {
 	d := &Dirs{
-		o: o, steady: clock.SteadyFrom(o.Clock.Now()), files: storage.NewFiles(o.FS, o.OpenFiles),
-		partitions: map[kafka.TopicPartition]*logEntry{}, futures: map[kafka.TopicPartition]*logEntry{},
-		preferred: map[kafka.TopicPartition]*directory{}, retained: map[retainedID]*retainedEntry{},
-		strays: map[string]*strayEntry{}, adopting: map[retainedID]*strayEntry{}, failedRemovals: map[string]failedRemoval{},
-		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{},
-		cleaner:  cleanState{offsets: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{}},
-		failures: make(chan *directory, len(o.Directories)), wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
-		tuned: make(chan struct{}, 1), earlyRetention: make(chan struct{}, 1),
+		o: o, steady: clock.SteadyFrom(o.Clock.Now()), failures: make(chan *directory, len(o.Directories)), files: storage.NewFiles(o.FS, o.OpenFiles),
+		partitions: map[kafka.TopicPartition]*logEntry{}, preferred: map[kafka.TopicPartition]*directory{}, failedRemovals: map[string]failedRemoval{},
+		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{}, wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
 	}
+	env := &d.environment
+	d.deleter = &deleter{environment: env}
+	d.Retained = &Retained{environment: env, logs: d, byID: map[retainedID]*retainedEntry{}}
+	d.Strays = &Strays{environment: env, logs: d, byID: map[string]*strayEntry{}, adopting: map[retainedID]*strayEntry{}}
+	d.Moves = &Moves{environment: env, logs: d, futures: map[kafka.TopicPartition]*logEntry{}}
+	d.Cleaner = &Cleaner{
+		environment: env, logs: d, tuned: make(chan struct{}, 1),
+		checkpoints: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{},
+	}
+	d.Retention = &Retention{environment: env, logs: d, early: make(chan struct{}, 1), unconfirmed: map[*storage.Log]deletion.Policy{}}
 	d.tuning.Store(&Tuning{o.RecoveryThreads, o.ProducerExpirationMs, o.Cleaner})
 	if d.o.Logger == nil {
 		d.o.Logger = slog.New(slog.DiscardHandler)
@@ -316,8 +309,8 @@ func (d *Dirs) scan(dir *directory) error {
 		return err
 	}
 	dir.recallCorruptWAL(names)
-	d.cleaner.offsets[dir] = cleaned
-	d.loadPurged(dir)
+	d.Cleaner.load(dir, cleaned)
+	d.Retained.loadPurged(dir)
 	for _, name := range names {
 		p, kind := parseDirName(name)
 		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
@@ -329,7 +322,7 @@ func (d *Dirs) scan(dir *directory) error {
 			return err
 		}
 	}
-	d.checkCopies(dir)
+	d.Moves.checkCopies(dir)
 	d.dropStaleCheckpoints(dir, recovery, start, high)
 	return nil
 }
@@ -347,17 +340,11 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 			e.id.Store(inv.id(e.partition))
 		}
 	case future:
-		if other := d.futures[e.partition]; other != nil {
-			d.o.Logger.Warn("found duplicate future log, renaming it to a stray",
-				"path", d.o.FS.PathJoin(e.parent.Path, e.name), "used", d.o.FS.PathJoin(other.parent.Path, other.name))
-			return d.strayAtStartup(e, deletion.StrayFuture)
-		}
-		e.future = true
-		d.futures[e.partition] = e
+		return d.Moves.load(e)
 	case deleting:
-		return d.loadDeleted(e)
+		return d.Retained.load(e)
 	case stray:
-		d.loadStray(e)
+		d.Strays.load(e)
 	}
 	return nil
 }
@@ -376,9 +363,7 @@ func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, err
 // Get returns the log of a partition. On first use it opens the log, which includes recovery after an unclean shutdown. It returns ErrNoLog if the
 // partition does not exist, and KAFKA_STORAGE_ERROR if the log directory is offline or the log cannot be opened.
 func (d *Dirs) Get(p kafka.TopicPartition) (*storage.Log, error) {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil {
 		return nil, fmt.Errorf("%s: %w", p, ErrNoLog)
 	}
@@ -390,9 +375,7 @@ func (d *Dirs) Get(p kafka.TopicPartition) (*storage.Log, error) {
 
 // Unopened reports whether the partition exists but its log is not open yet, so that Get and Create would have to load it.
 func (d *Dirs) Unopened(p kafka.TopicPartition) bool {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	e := d.partitions[p]
+	e := d.entry(p)
 	return e != nil && e.log.Load() == nil
 }
 
@@ -448,7 +431,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 		d.dropTopicIDs(e.parent, e)
 	}
 	options := d.logOptions(e, id, d.o.Config(e.partition.Topic))
-	options.Cleaned = d.cleaned(e)
+	options.Cleaned = d.Cleaner.cleaned(e)
 	l, err := storage.Open(options)
 	if err != nil {
 		d.checkFsync(e.parent, err)
@@ -471,10 +454,10 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 }
 
 // wallMs returns the wall-clock time, which determines the age of records and is stored in files.
-func (d *Dirs) wallMs() int64 { return d.o.Clock.Now().UnixMilli() }
+func (env *environment) wallMs() int64 { return env.o.Clock.Now().UnixMilli() }
 
 // nowMs returns the monotonic time used for delays. It does not jump with the wall clock.
-func (d *Dirs) nowMs() int64 { return d.steady.Ms(d.o.Clock.Now()) }
+func (env *environment) nowMs() int64 { return env.steady.Ms(env.o.Clock.Now()) }
 
 // Stored describes a partition in a log directory.
 type Stored struct {
@@ -486,16 +469,10 @@ type Stored struct {
 
 // All lists the partitions in the online directories, in no particular order. It does not open any log.
 func (d *Dirs) All() []Stored {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	all := make([]Stored, 0, len(d.partitions)+len(d.futures))
-	for _, list := range []map[kafka.TopicPartition]*logEntry{d.partitions, d.futures} {
-		for _, e := range list {
-			if e.parent.failure.Load() == nil {
-				all = append(all, Stored{
-					Partition: e.partition, Directory: e.parent.ID, Path: d.o.FS.PathJoin(e.parent.Path, e.name),
-					Future: d.futures[e.partition] == e})
-			}
+	var all []Stored
+	for e := range d.entries {
+		if e.parent.failure.Load() == nil {
+			all = append(all, Stored{Partition: e.partition, Directory: e.parent.ID, Path: d.o.FS.PathJoin(e.parent.Path, e.name), Future: e.future})
 		}
 	}
 	return all
@@ -504,9 +481,7 @@ func (d *Dirs) All() []Stored {
 // TopicIDOf returns the topic ID of a stored partition without opening its log. It returns the zero ID if the directory has none, which makes the
 // directory a stray.
 func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
-	d.mu.RLock()
-	e := d.partitions[s.Partition]
-	d.mu.RUnlock()
+	e := d.entry(s.Partition)
 	var recorded kafka.TopicID
 	if e != nil && !s.Future {
 		if l := e.log.Load(); l != nil {
@@ -524,9 +499,7 @@ func (d *Dirs) TopicIDOf(s Stored) (kafka.TopicID, error) {
 
 // DirectoryOf returns the ID of the log directory that contains a partition.
 func (d *Dirs) DirectoryOf(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if e := d.partitions[p]; e != nil {
+	if e := d.entry(p); e != nil {
 		return e.parent.ID, true
 	}
 	return kafka.DirectoryUnassigned, false
@@ -574,15 +547,49 @@ func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
 
 // listAll is like list, but includes future logs.
 func (d *Dirs) listAll(of func(*logEntry) bool) []*logEntry {
-	return inOrder(d.allEntries(), of)
+	return inOrder(slices.Collect(d.entries), of)
 }
 
-// allEntries returns all current and future entries, in no particular order.
-func (d *Dirs) allEntries() []*logEntry {
+// entries yields all current and future entries, in no particular order, with Dirs.mu and Moves.mu held.
+func (d *Dirs) entries(yield func(*logEntry) bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	all := make([]*logEntry, 0, len(d.partitions)+len(d.futures))
-	return slices.AppendSeq(slices.AppendSeq(all, maps.Values(d.partitions)), maps.Values(d.futures))
+	for _, e := range d.partitions {
+		if !yield(e) {
+			return
+		}
+	}
+	d.Moves.entries(yield)
+}
+
+// entry returns the entry of a partition's current log, or nil.
+func (d *Dirs) entry(p kafka.TopicPartition) *logEntry {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	return d.partitions[p]
+}
+
+// entryOfLog returns the entry of l, or nil if l is not the current log of its partition.
+func (d *Dirs) entryOfLog(l *storage.Log) *logEntry {
+	if e := d.entry(l.Partition()); e != nil && e.log.Load() == l {
+		return e
+	}
+	return nil
+}
+
+// makeCurrent registers e as the current log of its partition. If it was the future log, it leaves Moves in the same step, because a checkpoint that saw
+// the log in neither place would drop its offsets.
+func (d *Dirs) makeCurrent(e *logEntry, wasFuture bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if wasFuture {
+		d.Moves.detach(e.partition)
+	}
+	if old := d.partitions[e.partition]; old != nil {
+		old.parent.logs--
+	}
+	d.partitions[e.partition] = e
+	e.parent.logs++
 }
 
 func inOrder(all []*logEntry, of func(*logEntry) bool) []*logEntry {

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"kvorum/broker/storage"
@@ -40,45 +42,45 @@ func (d *Dirs) logFailed(e *logEntry, l *storage.Log, cause error) {
 
 // reportExhaustion records that an operation in a directory ran out of disk space or file descriptors. It logs at most once a minute, because every
 // other write to the directory fails in the same way.
-func (d *Dirs) reportExhaustion(dir *directory, then string, err error) {
+func (env *environment) reportExhaustion(dir *directory, then string, err error) {
 	if dir.disk != nil && vfs.NoSpace(err) {
 		dir.disk.RecordNoSpace()
 	}
-	now, last := d.nowMs(), dir.exhaustionLoggedMs.Load()
+	now, last := env.nowMs(), dir.exhaustionLoggedMs.Load()
 	if last != 0 && now-last < exhaustionLogIntervalMs || !dir.exhaustionLoggedMs.CompareAndSwap(last, now) {
 		return
 	}
-	d.o.Logger.Error("out of disk space or file descriptors; "+then, "path", dir.Path, "error", err)
+	env.o.Logger.Error("out of disk space or file descriptors; "+then, "path", dir.Path, "error", err)
 }
 
 // exhaustionLogIntervalMs is the minimum interval between log messages about resource exhaustion in one directory.
 const exhaustionLogIntervalMs = 60_000
 
 // diskError handles an I/O error on a file that does not belong to a log.
-func (d *Dirs) diskError(dir *directory, err error) {
+func (env *environment) diskError(dir *directory, err error) {
 	if vfs.Exhausted(err) {
-		d.reportExhaustion(dir, "the write will be retried", err)
+		env.reportExhaustion(dir, "the write will be retried", err)
 		return
 	}
-	d.fail(dir, err)
+	env.fail(dir, err)
 }
 
 // checkFsync takes a directory offline if err is a failed fsync. It is for operations that are retried after any other error.
-func (d *Dirs) checkFsync(dir *directory, err error) {
+func (env *environment) checkFsync(dir *directory, err error) {
 	if vfs.SyncFailed(err) {
-		d.fail(dir, err)
+		env.fail(dir, err)
 	}
 }
 
 // fail takes a directory offline. Run then takes its logs offline and notifies the owner.
-func (d *Dirs) fail(dir *directory, err error) {
+func (env *environment) fail(dir *directory, err error) {
 	if dir.wal != nil {
 		dir.wal.Fail(err)
 	}
 	if dir.failure.CompareAndSwap(nil, &err) {
-		d.o.Logger.Error("log directory is offline; fix the error or replace the disk, and restart the broker",
+		env.o.Logger.Error("log directory is offline; fix the error or replace the disk, and restart the broker",
 			"path", dir.Path, "directory", dir.ID.String(), "error", err)
-		d.failures <- dir // The channel has one slot per directory, so this never blocks.
+		env.failures <- dir // The channel has one slot per directory, so this never blocks.
 	}
 }
 
@@ -91,9 +93,7 @@ func (d *Dirs) handleFailure(dir *directory) {
 			d.clearPending(l)
 		}
 		if e.future { // Abandon the move. A restart with this directory finds the future log again.
-			d.mu.Lock()
-			delete(d.futures, e.partition)
-			d.mu.Unlock()
+			d.Moves.detach(e.partition)
 		}
 	}
 	if d.o.Failed != nil {
@@ -110,29 +110,24 @@ func (d *Dirs) probe(dir *directory) {
 
 // clearPending removes a log from all sets of pending work.
 func (d *Dirs) clearPending(l *storage.Log) {
+	d.Cleaner.forgetUncleanable(l)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.unflushed, l)
 	delete(d.exhausted, l)
-	delete(d.cleaner.failed, l)
 }
 
 // reopenExhausted reopens the logs that went offline for lack of disk space or file descriptors, if the resource is available again. All acknowledged
 // records are in their files. A partially written batch is truncated, as after a crash.
 func (d *Dirs) reopenExhausted() {
 	d.mu.RLock()
-	waiting := make([]*storage.Log, 0, len(d.exhausted))
-	for l := range d.exhausted {
-		waiting = append(waiting, l)
-	}
+	waiting := slices.Collect(maps.Keys(d.exhausted))
 	d.mu.RUnlock()
 	for _, l := range waiting {
-		d.mu.RLock()
-		e := d.partitions[l.Partition()]
-		if f := d.futures[l.Partition()]; f != nil && f.log.Load() == l {
-			e = f
+		e := d.Moves.futureOf(l.Partition())
+		if e == nil || e.log.Load() != l {
+			e = d.entry(l.Partition())
 		}
-		d.mu.RUnlock()
 		if e == nil || e.log.Load() != l || e.parent.offline() != nil {
 			d.clearPending(l)
 			continue
@@ -150,7 +145,7 @@ func (d *Dirs) reopenExhausted() {
 			d.probe(e.parent)
 		}
 		if again != nil && d.o.Reopened != nil && !e.future {
-			d.o.Reopened(again) // e.mu must not be held, because FinishMove waits for it while holding the owner's locks.
+			d.o.Reopened(again) // e.mu must not be held, because Moves.Finish waits for it while holding the owner's locks.
 		}
 	}
 }

@@ -126,25 +126,25 @@ func TestKilledHoldSurvivesPowerLoss(t *testing.T) {
 	p := part("t", 0)
 	forEachKill(t, func(h *killedHost) {
 		hold := func(d *Dirs) error {
-			d.Hold(topicA)
-			d.maintainRetained()
+			d.Retained.Hold(topicA)
+			d.Retained.maintain()
 			return nil
 		}
 		h.process(func(d *Dirs) {
 			l := mustCreate(t, d, p)
 			appendN(t, l, 4, 1, 50, 0)
 			h.must(l.Flush(), d.DeleteAndRetain(3_600_000, RetainedLog{Topic: p.Topic, TopicID: topicA, Partitions: 1}))
-			d.maintainRetained()
+			d.Retained.maintain()
 			h.killDuring(func() error { return hold(d) })
 		})
 		h.process(func(d *Dirs) {
-			if h.must(hold(d)); !d.RetainedLogs()[0].Synced {
+			if h.must(hold(d)); !d.Retained.List()[0].Synced {
 				t.Fatalf("killed after %d calls: the held log is not reported as synced", h.calls)
 			}
 		})
 		h.losePower()
 		h.process(func(d *Dirs) {
-			if k := d.retained[retainedID{topicA, 0}]; k == nil || !k.promised {
+			if k := d.Retained.byID[retainedID{topicA, 0}]; k == nil || !k.promised {
 				t.Errorf("killed after %d calls: a power loss removed the hold", h.calls)
 			}
 		})

@@ -3,6 +3,8 @@ package logdirs
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"sync"
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
@@ -11,42 +13,62 @@ import (
 )
 
 // A replica moves to another log directory of the same broker (KIP-113) through a future log in that directory, named
-// <topic>-<partition>.<id>-future. The partition's owner copies the current log to the future log, and FinishMove then replaces the current log with
+// <topic>-<partition>.<id>-future. The partition's owner copies the current log to the future log, and Finish then replaces the current log with
 // it.
 //
 // A partition is not compacted while it has a future log. If the cleaner removed a tombstone before it was copied, the future log would keep the
 // records that the tombstone deleted.
 
-// DirectoryAt returns the ID of the log directory with the given path, as reported by DescribeLogDirs. It returns LOG_DIR_NOT_FOUND if the path is
-// not in log.dirs, and KAFKA_STORAGE_ERROR if the directory is offline (LogManager.isLogDirOnline).
-func (d *Dirs) DirectoryAt(path string) (kafka.DirectoryID, error) {
-	for _, dir := range d.dirs {
-		if dir.Path == path {
-			return dir.ID, dir.offline()
-		}
+// Moves owns the future logs of moves and repairs (see repair.go). It is safe for concurrent use.
+type Moves struct {
+	*environment
+	logs *Dirs
+
+	mu      sync.RWMutex
+	futures map[kafka.TopicPartition]*logEntry
+}
+
+// load registers a future log that was found at startup.
+func (m *Moves) load(e *logEntry) error {
+	if other := m.futures[e.partition]; other != nil {
+		m.o.Logger.Warn("found duplicate future log, renaming it to a stray",
+			"path", m.o.FS.PathJoin(e.parent.Path, e.name), "used", m.o.FS.PathJoin(other.parent.Path, other.name))
+		return m.logs.Strays.addAtStartup(e, deletion.StrayFuture)
 	}
-	return kafka.DirectoryUnassigned, errcode.New(errcode.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
+	e.future = true
+	m.futures[e.partition] = e
+	return nil
+}
+
+// futureOf returns the entry of a partition's future log, or nil.
+func (m *Moves) futureOf(p kafka.TopicPartition) *logEntry {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.futures[p]
+}
+
+// entries yields the entries of all future logs, with m.mu held.
+func (m *Moves) entries(yield func(*logEntry) bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	maps.Values(m.futures)(yield)
 }
 
 // FutureIn returns the log directory of a partition's future log, and whether the partition has one.
-func (d *Dirs) FutureIn(p kafka.TopicPartition) (Directory, bool) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	if f := d.futures[p]; f != nil {
+func (m *Moves) FutureIn(p kafka.TopicPartition) (Directory, bool) {
+	if f := m.futureOf(p); f != nil {
 		return f.parent.Directory, true
 	}
 	return Directory{}, false
 }
 
 // Future returns the future log of a partition, opening it if necessary. It returns ErrNoLog if there is none.
-func (d *Dirs) Future(p kafka.TopicPartition) (*storage.Log, error) {
-	d.mu.RLock()
-	f := d.futures[p]
-	d.mu.RUnlock()
+func (m *Moves) Future(p kafka.TopicPartition) (*storage.Log, error) {
+	f := m.futureOf(p)
 	if f == nil {
 		return nil, fmt.Errorf("future log of %s: %w", p, ErrNoLog)
 	}
-	return d.open(f)
+	return m.logs.open(f)
 }
 
 // CanMove returns INVALID_TOPIC_EXCEPTION if the name of the future log's directory would be too long for the file system.
@@ -57,30 +79,30 @@ func CanMove(p kafka.TopicPartition) error {
 	return nil
 }
 
-// BeginMove creates the future log of a partition in another log directory. The partition must not have a future log yet. The new log starts at the
+// Begin creates the future log of a partition in another log directory. The partition must not have a future log yet. The new log starts at the
 // log start offset of the current log, and ends at its local start offset. It is not durable before its first Flush, and does not need to be, because
 // the current log still has all records.
 //
-// BeginMove returns KAFKA_STORAGE_ERROR if any directory is offline, because that directory may contain another future log of the partition. It also
+// Begin returns KAFKA_STORAGE_ERROR if any directory is offline, because that directory may contain another future log of the partition. It also
 // returns the errors of CanMove.
-func (d *Dirs) BeginMove(p kafka.TopicPartition, to kafka.DirectoryID) error {
-	current, err := d.Get(p)
+func (m *Moves) Begin(p kafka.TopicPartition, to kafka.DirectoryID) error {
+	current, err := m.logs.Get(p)
 	if err != nil {
 		return err
 	}
 	if err := CanMove(p); err != nil {
 		return err
 	}
-	parent, err := d.target(p, to)
+	parent, err := m.target(p, to)
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, parent, current.TopicID(), current.Config(), current)
+	return m.beginFuture(p, parent, current.TopicID(), current.Config(), current)
 }
 
 // beginFuture creates the future log of a partition. It starts like source, or at offset 0 if source is nil.
-func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafka.TopicID, config storage.LogConfig, source *storage.Log) error {
-	id, err := kafka.RandomUUID(d.o.Random)
+func (m *Moves) beginFuture(p kafka.TopicPartition, parent *directory, topic kafka.TopicID, config storage.LogConfig, source *storage.Log) error {
+	id, err := kafka.RandomUUID(m.o.Random)
 	if err != nil {
 		return fmt.Errorf("generate a future directory name for %s: %w", p, err)
 	}
@@ -88,7 +110,7 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafk
 	if source != nil {
 		f.start = source.LogStart()
 	}
-	l := storage.NewEmpty(d.logOptions(f, topic, config))
+	l := storage.NewEmpty(m.logs.logOptions(f, topic, config))
 	if err := l.CreateDir(); err != nil {
 		return err
 	}
@@ -99,26 +121,24 @@ func (d *Dirs) beginFuture(p kafka.TopicPartition, parent *directory, topic kafk
 		err = l.TruncateFullyAndStartAt(0)
 	}
 	if err != nil {
-		return errors.Join(err, l.Abandon(), d.o.FS.RemoveAll(l.Dir()))
+		return errors.Join(err, l.Abandon(), m.o.FS.RemoveAll(l.Dir()))
 	}
 	f.log.Store(l)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if other := d.futures[p]; other != nil {
+	m.mu.Lock()
+	if other := m.futures[p]; other != nil {
 		panic(fmt.Sprintf("storage: duplicate future log of %s in %s; one already exists in %s", p, parent.Path, other.parent.Path))
 	}
-	d.futures[p] = f
-	if e := d.partitions[p]; e != nil {
-		if stop := d.cleaner.busy[e.log.Load()]; stop != nil {
-			stop()
-		}
+	m.futures[p] = f
+	m.mu.Unlock()
+	if e := m.logs.entry(p); e != nil { // A compaction that claims the log after this call sees the future log.
+		m.logs.Cleaner.abort(e.log.Load())
 	}
 	return nil
 }
 
 // target returns the destination directory of a move.
-func (d *Dirs) target(p kafka.TopicPartition, to kafka.DirectoryID) (parent *directory, err error) {
-	for _, dir := range d.dirs {
+func (m *Moves) target(p kafka.TopicPartition, to kafka.DirectoryID) (parent *directory, err error) {
+	for _, dir := range m.dirs {
 		if err := dir.offline(); err != nil {
 			return nil, errcode.New(errcode.KafkaStorageError, "cannot create a future log for %s while log directory %s is offline", p, dir.Path)
 		}
@@ -132,45 +152,38 @@ func (d *Dirs) target(p kafka.TopicPartition, to kafka.DirectoryID) (parent *dir
 	return parent, nil
 }
 
-// BeingCleaned reports whether the cleaner is compacting the log. The caller must not copy the log to a future log until that compaction has ended.
-func (d *Dirs) BeingCleaned(l *storage.Log) bool {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	return d.cleaner.busy[l] != nil
-}
-
-// CancelMove removes the future log of a partition, if there is one. Its files are deleted like the files of a deleted partition.
-func (d *Dirs) CancelMove(p kafka.TopicPartition) error { return d.dropFuture(p, deleting) }
+// Cancel removes the future log of a partition, if there is one. Its files are deleted like the files of a deleted partition.
+func (m *Moves) Cancel(p kafka.TopicPartition) error { return m.drop(p, deleting) }
 
 // StrayFuture marks a future log as a stray. It is for a future log that has an outdated topic ID, or whose partition is no longer on this broker.
-func (d *Dirs) StrayFuture(p kafka.TopicPartition) error { return d.dropFuture(p, stray) }
+func (m *Moves) StrayFuture(p kafka.TopicPartition) error { return m.drop(p, stray) }
 
-func (d *Dirs) dropFuture(p kafka.TopicPartition, kind dirKind) error {
-	f := d.detachFuture(p)
+func (m *Moves) drop(p kafka.TopicPartition, kind dirKind) error {
+	f := m.detach(p)
 	if f == nil {
 		return nil
 	}
 	renamed := renames{}
-	if err := d.remove(f, renamed, func() (bool, error) { return d.closeAndRename(f, kind) }); err != nil || len(renamed) == 0 {
+	if err := m.logs.remove(f, renamed, func() (bool, error) { return m.logs.closeAndRename(f, kind) }); err != nil || len(renamed) == 0 {
 		return err
 	}
 	if err := f.parent.sync(); err != nil {
 		err = fmt.Errorf("fsync log directory %s after a rename: %w", f.parent.Path, err)
-		d.diskError(f.parent, err)
+		m.diskError(f.parent, err)
 		return err
 	}
 	return nil
 }
 
-func (d *Dirs) detachFuture(p kafka.TopicPartition) *logEntry {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	f := d.futures[p]
-	delete(d.futures, p)
+func (m *Moves) detach(p kafka.TopicPartition) *logEntry {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := m.futures[p]
+	delete(m.futures, p)
 	return f
 }
 
-// FinishMove replaces the current log of a partition with its future log, which must have caught up, and returns the new current log. The caller must
+// Finish replaces the current log of a partition with its future log, which must have caught up, and returns the new current log. The caller must
 // ensure that neither log is appended to or truncated during the call, and that no other move of the partition starts. Later operations on the old
 // log fail.
 //
@@ -186,9 +199,9 @@ func (d *Dirs) detachFuture(p kafka.TopicPartition) *logEntry {
 // directory. There are never two current logs, which would prevent either implementation from starting. Apache Kafka renames in the opposite order
 // and can leave two.
 //
-// On error, FinishMove returns the log that is still current, reopened if necessary, or nil if reopening also failed.
-func (d *Dirs) FinishMove(p kafka.TopicPartition) (*storage.Log, error) {
-	return d.finish(p, func(e *logEntry) error {
+// On error, Finish returns the log that is still current, reopened if necessary, or nil if reopening also failed.
+func (m *Moves) Finish(p kafka.TopicPartition) (*storage.Log, error) {
+	return m.finishIf(p, func(e *logEntry) error {
 		if e.log.Load() == nil {
 			return errors.New("current log is not open")
 		}
@@ -196,11 +209,9 @@ func (d *Dirs) FinishMove(p kafka.TopicPartition) (*storage.Log, error) {
 	})
 }
 
-// finish implements FinishMove. It calls may with both entries locked, and proceeds only if may returns nil.
-func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error) (*storage.Log, error) {
-	d.mu.RLock()
-	e, f := d.partitions[p], d.futures[p]
-	d.mu.RUnlock()
+// finishIf implements Finish. It calls may with both entries locked, and proceeds only if may returns nil.
+func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) error) (*storage.Log, error) {
+	e, f := m.logs.entry(p), m.futureOf(p)
 	if e == nil || f == nil {
 		return nil, fmt.Errorf("finish the move of %s: %w", p, ErrNoLog)
 	}
@@ -221,33 +232,33 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 		return l, fmt.Errorf("finish the move of %s: the future log starts at offset %d, which would delete the remote records from offset %d",
 			p, copied.LogStart(), l.LogStart())
 	}
-	if err := d.completeFuture(f); err != nil {
+	if err := m.completeFuture(f); err != nil {
 		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.parent.Path, err)
 	}
-	cleaned := d.cleaned(e)
+	cleaned := m.logs.Cleaner.cleaned(e)
 	if e.parent == f.parent { // A repair. Whichever process opens the new log must treat it as uncompacted.
 		cleaned = kafka.NoOffset
-		d.dropCleaned(e)
+		m.logs.Cleaner.dropCleaned(e)
 	}
 	if l != nil {
 		e.recovery, e.start, e.high, e.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), false
-	} else if err := d.lowerRecoveryPoint(e, f.recovery); err != nil { // Adopt would use this checkpoint.
-		d.diskError(e.parent, err)
+	} else if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil { // Adopt would use this checkpoint.
+		m.diskError(e.parent, err)
 		return nil, err
 	}
-	moved, err := d.swap(e, f, l)
+	moved, err := m.swap(e, f, l)
 	if err != nil {
-		return d.reinstate(e, l), err
+		return m.reinstate(e, l), err
 	}
-	d.dropCleaned(e)
+	m.logs.Cleaner.dropCleaned(e)
 	if cleaned != kafka.NoOffset {
-		_ = d.setCleaned(moved, cleaned)
+		_ = m.logs.Cleaner.setCleaned(moved, cleaned)
 	}
 	moved.mu.Lock()
 	defer moved.mu.Unlock()
-	opened, err := d.openLog(moved)
+	opened, err := m.logs.openLog(moved)
 	if err != nil {
-		d.recordOpenFailure(moved, err)
+		m.logs.recordOpenFailure(moved, err)
 		return nil, err
 	}
 	if l != nil {
@@ -258,7 +269,7 @@ func (d *Dirs) finish(p kafka.TopicPartition, may func(current *logEntry) error)
 }
 
 // completeFuture closes a future log cleanly, which makes all of it durable, and adds it to the checkpoints of its directory. f.mu must be held.
-func (d *Dirs) completeFuture(f *logEntry) error {
+func (m *Moves) completeFuture(f *logEntry) error {
 	l := f.log.Load()
 	if l == nil {
 		return errors.New("future log is not open")
@@ -271,52 +282,49 @@ func (d *Dirs) completeFuture(f *logEntry) error {
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
 	f.hasStart = !l.Tiering().IsLocal()
-	d.clearPending(l)
+	m.logs.clearPending(l)
 	f.log.Store(nil)
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart} {
-		if err := d.writeCheckpoint(f.parent, name, false); err != nil {
-			d.diskError(f.parent, err)
+		if err := m.logs.writeCheckpoint(f.parent, name, false); err != nil {
+			m.diskError(f.parent, err)
 			return err
 		}
 	}
 	return nil
 }
 
-// swap performs the two renames of FinishMove. If the second fails, it undoes the first.
-func (d *Dirs) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
+// swap performs the two renames of Finish. If the second fails, it undoes the first.
+func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	if l != nil {
 		if err := l.Abandon(); err != nil {
-			d.o.Logger.Warn("cannot close the old log of a moved replica", "partition", e.partition.String(), "error", err)
+			m.o.Logger.Warn("cannot close the old log of a moved replica", "partition", e.partition.String(), "error", err)
 		}
-		d.clearPending(l)
+		m.logs.clearPending(l)
 	}
-	id, err := kafka.RandomUUID(d.o.Random)
+	id, err := kafka.RandomUUID(m.o.Random)
 	if err != nil {
 		return nil, fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
 	}
 	was, gone := e.name, dirName(e.partition, deleting, id)
-	if err := d.renameDir(e.parent, was, gone); err != nil {
+	if err := m.renameDir(e.parent, was, gone); err != nil {
 		return nil, err
 	}
-	moved, err := d.install(f)
+	moved, err := m.install(f)
 	if err != nil {
-		return nil, errors.Join(err, d.renameDir(e.parent, gone, was))
+		return nil, errors.Join(err, m.renameDir(e.parent, gone, was))
 	}
 	e.gone = true
-	d.dropTopicIDs(e.parent, e)
-	d.mu.Lock()
-	e.parent.logs--
-	d.scheduleDelete(e.parent, gone, d.o.Config(e.partition.Topic).FileDeleteDelayMs)
-	d.mu.Unlock()
+	m.logs.dropTopicIDs(e.parent, e)
+	m.deleter.addDir(e.parent, gone, 0, m.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	if e.parent != f.parent { // A later log of this partition in the old directory must not inherit the checkpoints.
-		d.refreshCheckpoints(e.parent)
+		m.logs.refreshCheckpoints(e.parent)
 	}
 	return moved, nil
 }
 
 // renameDir durably renames a directory within a log directory.
-func (d *Dirs) renameDir(parent *directory, from, to string) error {
-	fs := d.o.FS
+func (m *Moves) renameDir(parent *directory, from, to string) error {
+	fs := m.o.FS
 	err := parent.wal.Release(from, to) // If an earlier release has failed, a replay would overwrite the log that takes the name.
 	if err == nil {
 		err = fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
@@ -326,32 +334,28 @@ func (d *Dirs) renameDir(parent *directory, from, to string) error {
 	}
 	if err != nil {
 		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
-		d.diskError(parent, err)
+		m.diskError(parent, err)
 	}
 	return err
 }
 
 // install durably renames the directory of a future log to the partition's name and registers it as current. The log must not be open, and f.mu must
 // be held.
-func (d *Dirs) install(f *logEntry) (*logEntry, error) {
+func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	name := dirName(f.partition, current, kafka.UUID{})
-	if err := d.renameDir(f.parent, f.name, name); err != nil {
+	if err := m.renameDir(f.parent, f.name, name); err != nil {
 		return nil, err
 	}
 	f.gone = true
 	e := &logEntry{
 		partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, hasStart: f.hasStart, high: f.high, clean: f.clean,
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	delete(d.futures, f.partition)
-	d.partitions[f.partition] = e
-	f.parent.logs++
+	m.logs.makeCurrent(e, true)
 	return e, nil
 }
 
 // reinstate reopens the current log after a failed move. A log that was not open stays closed. e.mu must be held.
-func (d *Dirs) reinstate(e *logEntry, old *storage.Log) *storage.Log {
+func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 	if old == nil {
 		return nil
 	}
@@ -359,9 +363,9 @@ func (d *Dirs) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 	if e.parent.offline() != nil {
 		return nil
 	}
-	l, err := d.openLog(e)
+	l, err := m.logs.openLog(e)
 	if err != nil {
-		d.recordOpenFailure(e, err)
+		m.logs.recordOpenFailure(e, err)
 		return nil
 	}
 	l.SetHighWatermark(e.high)
@@ -370,32 +374,30 @@ func (d *Dirs) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 }
 
 // Adopt makes a future log current if the partition has no current log and the controllers have assigned it to the future log's directory. This state
-// results from a crash or a disk failure between the two renames of FinishMove. If the controllers do not track directories, the broker decides, but
+// results from a crash or a disk failure between the two renames of Finish. If the controllers do not track directories, the broker decides, but
 // only if all directories are online. Adopt reports whether it adopted the log.
-func (d *Dirs) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
-	d.mu.RLock()
-	e, f := d.partitions[p], d.futures[p]
-	d.mu.RUnlock()
-	if e != nil || f == nil || f.parent.ID != where && !d.unassigned(where) {
+func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
+	e, f := m.logs.entry(p), m.futureOf(p)
+	if e != nil || f == nil || f.parent.ID != where && !m.unassigned(where) {
 		return false, nil
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	id, _, err := checkpoint.ReadTopicID(d.o.FS, d.o.FS.PathJoin(f.parent.Path, f.name))
+	id, _, err := checkpoint.ReadTopicID(m.o.FS, m.o.FS.PathJoin(f.parent.Path, f.name))
 	if err != nil || id != topic || f.gone {
 		return false, err
 	}
 	if f.log.Load() != nil {
-		if err := d.completeFuture(f); err != nil {
+		if err := m.completeFuture(f); err != nil {
 			return false, err
 		}
 	}
-	d.o.Logger.Warn("completing interrupted move between log directories", "partition", p.String(), "path", f.parent.Path)
-	_, err = d.install(f)
+	m.o.Logger.Warn("completing interrupted move between log directories", "partition", p.String(), "path", f.parent.Path)
+	_, err = m.install(f)
 	return err == nil, err
 }
 
 // unassigned reports whether the controllers have not assigned a directory and no directory that may contain the partition is offline.
-func (d *Dirs) unassigned(where kafka.DirectoryID) bool {
-	return (where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned) && len(d.Online()) == len(d.dirs)
+func (m *Moves) unassigned(where kafka.DirectoryID) bool {
+	return (where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned) && len(m.logs.Online()) == len(m.dirs)
 }

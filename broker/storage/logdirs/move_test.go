@@ -33,7 +33,7 @@ func moving(t *testing.T, d *Dirs) (kafka.TopicPartition, []byte) {
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.BeginMove(p, dirB); err != nil {
+	if err := d.Moves.Begin(p, dirB); err != nil {
 		t.Fatal(err)
 	}
 	fill(t, d, p)
@@ -62,7 +62,7 @@ func fill(t *testing.T, d *Dirs, p kafka.TopicPartition) {
 
 func mustFuture(t *testing.T, d *Dirs, p kafka.TopicPartition) *storage.Log {
 	t.Helper()
-	l, err := d.Future(p)
+	l, err := d.Moves.Future(p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 	if _, err := l.Deletions().DeleteRecordsTo(4); err != nil {
 		t.Fatal(err)
 	}
-	moved, err := d.FinishMove(p)
+	moved, err := d.Moves.Finish(p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +100,7 @@ func TestMoveSurvivesACrash(t *testing.T) {
 			t.Fatalf("%s: %v", disk.At[i], err)
 		}
 		state := "old"
-		if adopted, err := again.Adopt(p, topicA, dirB); err != nil {
+		if adopted, err := again.Moves.Adopt(p, topicA, dirB); err != nil {
 			t.Fatalf("%s: %v", disk.At[i], err)
 		} else if adopted {
 			state = "adopted"
@@ -140,18 +140,18 @@ func TestMoveDescribeAndCancel(t *testing.T) {
 	if _, err := d.DirectoryAt("/c"); errcode.CodeOf(err) != errcode.LogDirNotFound {
 		t.Fatal(err)
 	}
-	if err := d.BeginMove(part(strings.Repeat("t", 249), 0), dirB); !errors.Is(err, ErrNoLog) {
+	if err := d.Moves.Begin(part(strings.Repeat("t", 249), 0), dirB); !errors.Is(err, ErrNoLog) {
 		t.Fatal(err)
 	}
 	long := part(strings.Repeat("t", 249), 0)
 	mustCreate(t, d, long)
-	if err := d.BeginMove(long, dirB); errcode.CodeOf(err) != errcode.InvalidTopicException {
+	if err := d.Moves.Begin(long, dirB); errcode.CodeOf(err) != errcode.InvalidTopicException {
 		t.Fatal(err)
 	}
-	if !d.notCleanable(mustGet(t, d, p)) {
+	if d.Cleaner.claim(mustGet(t, d, p), func() {}) {
 		t.Fatal("a log that is being moved is eligible for compaction")
 	}
-	if err := d.CancelMove(p); err != nil {
+	if err := d.Moves.Cancel(p); err != nil {
 		t.Fatal(err)
 	}
 	if got := d.Describe()[1].Replicas; len(got) != 1 || got[0].Future || got[0].Partition != long {
@@ -179,19 +179,19 @@ func TestMoveSurvivesRestart(t *testing.T) {
 	if cleanEpoch(d) != 7 {
 		t.Fatal("shutdown was not clean")
 	}
-	if at, ok := d.FutureIn(p); !ok || at.ID != dirB {
+	if at, ok := d.Moves.FutureIn(p); !ok || at.ID != dirB {
 		t.Fatal(at, ok)
 	}
 	if got := mustFuture(t, d, p); got.LogEnd() != 18 || got.Epochs().Latest() != 2 || !bytes.Equal(storagetest.ReadAll(t, got, 1<<20), data) {
 		t.Fatal("future log changed across the restart", got.LogEnd())
 	}
-	if adopted, err := d.Adopt(p, topicA, dirB); adopted || err != nil {
+	if adopted, err := d.Moves.Adopt(p, topicA, dirB); adopted || err != nil {
 		t.Fatal("future log was adopted although a current log exists", err)
 	}
 	if err := d.Delete(p); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := d.FutureIn(p); ok {
+	if _, ok := d.Moves.FutureIn(p); ok {
 		t.Fatal("future log of a deleted partition still exists")
 	}
 	if err := d.Close(1); err != nil {
@@ -219,7 +219,7 @@ func TestMoveTargetFails(t *testing.T) {
 	d := mustOpenDirs(t, o)
 	p, data := moving(t, d)
 	failing = true
-	l, err := d.FinishMove(p)
+	l, err := d.Moves.Finish(p)
 	if err == nil || l == nil || d.Online()[0] != dirA || len(d.Online()) != 1 {
 		t.Fatal(l, err, d.Online())
 	}
@@ -230,11 +230,11 @@ func TestMoveTargetFails(t *testing.T) {
 		t.Fatal("records are missing")
 	}
 	appendN(t, l, 1, 1, 40, 3)
-	if err := d.BeginMove(part("moved", 0), dirB); errcode.CodeOf(err) != errcode.KafkaStorageError {
+	if err := d.Moves.Begin(part("moved", 0), dirB); errcode.CodeOf(err) != errcode.KafkaStorageError {
 		t.Fatal(err)
 	}
 	d.handleFailure(<-d.failures)
-	if _, err := d.Future(p); !errors.Is(err, ErrNoLog) {
+	if _, err := d.Moves.Future(p); !errors.Is(err, ErrNoLog) {
 		t.Fatal(err)
 	}
 	if err := d.Close(1); err != nil {
@@ -286,7 +286,7 @@ func TestMoveKeepsGuards(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := d.FinishMove(p)
+	l, err := d.Moves.Finish(p)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -303,9 +303,9 @@ func TestRetriesAreRecognizedAfterAMove(t *testing.T) {
 	o := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b")
 	d, p := mustOpenDirs(t, o), part("orders", 0)
 	appendPipeline(t, mustCreate(t, d, p))
-	mustSucceed(t, d.BeginMove(p, o.Directories[1].ID))
+	mustSucceed(t, d.Moves.Begin(p, o.Directories[1].ID))
 	fill(t, d, p)
-	l, err := d.FinishMove(p)
+	l, err := d.Moves.Finish(p)
 	mustSucceed(t, err)
 	checkRetriesAreRecognized(t, l)
 }
@@ -314,8 +314,8 @@ func TestMoveBeforeTheDirectoryIsCreated(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"))
 	p := part("new", 0)
 	_, err := d.Create(p, topicA, defaultConfig(), dirA)
-	mustSucceed(t, err, d.BeginMove(p, dirB))
-	l, err := d.FinishMove(p)
+	mustSucceed(t, err, d.Moves.Begin(p, dirB))
+	l, err := d.Moves.Finish(p)
 	if offline := offlineIDs(d); err != nil || len(offline) > 0 {
 		t.Fatalf("finish the move: %v; offline directories: %v", err, offline)
 	}

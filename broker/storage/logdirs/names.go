@@ -74,6 +74,6 @@ func dirName(p kafka.TopicPartition, kind dirKind, id kafka.UUID) string {
 }
 
 // sidecars returns a log directory, or the subdirectory with the given name, for access to kvorum's own files.
-func (d *Dirs) sidecars(dir *directory, name string) sidecar.Dir {
-	return sidecar.Dir{FS: d.o.FS, Path: d.o.FS.PathJoin(dir.Path, name)}
+func (env *environment) sidecars(dir *directory, name string) sidecar.Dir {
+	return sidecar.Dir{FS: env.o.FS, Path: env.o.FS.PathJoin(dir.Path, name)}
 }

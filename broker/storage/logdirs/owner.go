@@ -47,7 +47,7 @@ func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
 	case storage.RepairTask:
 		o.dirs.MarkRepairNeeded()
 	case storage.RetentionTask:
-		o.dirs.retentionDue.Store(true)
+		o.dirs.Retention.request()
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"kvorum/broker/deletion"
@@ -22,110 +21,91 @@ const confirmTimeout = 5 * time.Second
 // maxClockLead is how far a broker's clock may be ahead of the confirmed time before that is reported. It exceeds any skew among synchronized clocks.
 const maxClockLead = 10 * time.Minute
 
-// permits is the shell around deletion.Permits. Retention and the cleaners share it.
-type permits struct {
-	mu   sync.Mutex
-	core deletion.Permits
-	// failure is the reason why the last confirmation failed, or nil.
-	failure error
-	// clockLead is how far this broker's clock was ahead of the last confirmation.
-	clockLead time.Duration
-	// unconfirmed has the logs from which records were deleted without a confirmation. An entry is removed once its policy has been confirmed.
-	unconfirmed map[*storage.Log]deletion.Policy
-	// blocked has a problem for each log whose last retention check stopped at a future timestamp.
-	blocked []problem.Problem
-}
-
 // permitFunc returns the permit for a log directory, or false if nothing may be deleted there.
 type permitFunc func(*directory) (deletion.Permit, bool)
 
 // confirm requests a confirmation for everything that has been selected so far, and reports whether it obtained one.
-func (d *Dirs) confirm(ctx context.Context) (permitFunc, bool) {
-	requestedMs := d.wallMs()
+func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
+	requestedMs := r.wallMs()
 	c, err := deletion.Confirmation{NowMs: requestedMs}, error(nil)
-	if d.o.Confirm != nil {
+	if r.o.Confirm != nil {
 		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
-		c, err = d.o.Confirm(attempt)
+		c, err = r.o.Confirm(attempt)
 		cancel()
 	}
 	if ctx.Err() != nil {
 		return func(*directory) (deletion.Permit, bool) { return deletion.Permit{}, false }, false
 	}
-	p := &d.permits
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if errors.Is(err, deletion.ErrLegacyControllers) {
-		p.failure, p.clockLead = nil, 0 // Deletions now wait for neither a controller nor another clock.
+		r.failure, r.clockLead = nil, 0 // Deletions now wait for neither a controller nor another clock.
 		return func(*directory) (deletion.Permit, bool) {
 			return deletion.Permit{NowMs: requestedMs, Customary: true}, true
 		}, false
 	}
-	if err != nil && p.failure == nil {
-		d.o.Logger.Warn("retention and compaction wait for a controller to confirm the configs", "error", err)
+	if err != nil && r.failure == nil {
+		r.o.Logger.Warn("retention and compaction wait for a controller to confirm the configs", "error", err)
 	}
-	if p.failure = err; err != nil {
-		d.retentionDue.Store(true)
-		core := p.core
+	if r.failure = err; err != nil {
+		r.request()
+		core := r.permits
 		return func(dir *directory) (deletion.Permit, bool) {
-			return core.Unconfirmed(dir.low(), d.wallMs(), d.nowMs())
+			return core.Unconfirmed(dir.low(), r.wallMs(), r.nowMs())
 		}, false
 	}
-	maps.DeleteFunc(p.unconfirmed, func(l *storage.Log, used deletion.Policy) bool { return l.Config().Retention() == used })
-	permit := p.core.Confirmed(c, d.nowMs())
-	p.clockLead = time.Duration(requestedMs-c.NowMs) * time.Millisecond
+	maps.DeleteFunc(r.unconfirmed, func(l *storage.Log, used deletion.Policy) bool { return l.Config().Retention() == used })
+	permit := r.permits.Confirmed(c, r.nowMs())
+	r.clockLead = time.Duration(requestedMs-c.NowMs) * time.Millisecond
 	return func(*directory) (deletion.Permit, bool) { return permit, true }, true
 }
 
 // confirmationOverdue reports whether the last confirmation has left a warning, which only another one can end.
-func (d *Dirs) confirmationOverdue() bool {
-	d.permits.mu.Lock()
-	defer d.permits.mu.Unlock()
-	return d.permits.failure != nil || d.permits.clockLead > maxClockLead
+func (r *Retention) confirmationOverdue() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.failure != nil || r.clockLead > maxClockLead
 }
 
 // governed reports whether a log's config is known to belong to its own topic, and is not the default for a name that the metadata lacks or has reused.
-func (d *Dirs) governed(l *storage.Log) bool { return d.o.Confirm == nil || l.TopicConfirmed() }
+func (r *Retention) governed(l *storage.Log) bool { return r.o.Confirm == nil || l.TopicConfirmed() }
 
 // recordDeletion reports that a log start offset has advanced from an earlier value, if that happened without a confirmation.
-func (d *Dirs) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion.Policy, permit deletion.Permit) {
+func (r *Retention) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion.Policy, permit deletion.Permit) {
 	if permit.Confirmed || permit.Customary || l.LogStart() <= from {
 		return
 	}
-	d.o.Logger.Warn("disk is nearly full, deleted expired records without a confirmation from a controller", "partition", l.Partition().String(),
+	r.o.Logger.Warn("disk is nearly full, deleted expired records without a confirmation from a controller", "partition", l.Partition().String(),
 		"from", int64(from), "to", int64(l.LogStart()), "retention_ms", policy.Ms, "retention_bytes", policy.Bytes)
-	d.permits.mu.Lock()
-	defer d.permits.mu.Unlock()
-	if d.permits.unconfirmed == nil {
-		d.permits.unconfirmed = map[*storage.Log]deletion.Policy{}
-	}
-	d.permits.unconfirmed[l] = policy
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.unconfirmed[l] = policy
 }
 
-// RetentionProblems reports that deletions wait for a confirmation, another clock or a future timestamp, and the deletions that were not confirmed.
-func (d *Dirs) RetentionProblems() (all []problem.Problem) {
-	p := &d.permits
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.failure != nil {
+// Problems reports that deletions wait for a confirmation, another clock or a future timestamp, and the deletions that were not confirmed.
+func (r *Retention) Problems() (all []problem.Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.failure != nil {
 		all = append(all, problem.Problem{
 			Kind: problem.RetentionUnconfirmed, Warning: true,
-			Summary: fmt.Sprintf("retention and compaction are waiting for a controller to confirm the configs: %v", p.failure),
+			Summary: fmt.Sprintf("retention and compaction are waiting for a controller to confirm the configs: %v", r.failure),
 			Impact:  "disk usage grows; on a nearly full disk, the broker deletes what has expired under the last configs that it knows",
 			Remedy:  "make sure that a controller is active and that the broker can reach it; the broker retries automatically",
 		})
 	}
-	if p.clockLead > maxClockLead {
+	if r.clockLead > maxClockLead {
 		all = append(all, problem.Problem{
 			Kind: problem.ClockAhead, Warning: true,
-			Summary: fmt.Sprintf("the broker's clock is %v ahead of the clocks of the other nodes", p.clockLead.Round(time.Minute)),
+			Summary: fmt.Sprintf("the broker's clock is %v ahead of the clocks of the other nodes", r.clockLead.Round(time.Minute)),
 			Impact:  "records expire by the earlier time, so they are deleted late if this broker's clock is the correct one",
 			Remedy:  "synchronize the clocks of all nodes; the warning ends with the next retention check",
 		})
 	}
 	// A repair replaces the log.
-	maps.DeleteFunc(p.unconfirmed, func(l *storage.Log, _ deletion.Policy) bool { return !d.isCurrent(l) })
+	maps.DeleteFunc(r.unconfirmed, func(l *storage.Log, _ deletion.Policy) bool { return r.logs.entryOfLog(l) == nil })
 	var partitions []string
-	for l := range p.unconfirmed {
+	for l := range r.unconfirmed {
 		partitions = append(partitions, l.Partition().String())
 	}
 	if slices.Sort(partitions); len(partitions) > 0 {
@@ -136,13 +116,5 @@ func (d *Dirs) RetentionProblems() (all []problem.Problem) {
 			Remedy:  "free disk space, so that the broker can fetch the records again; restarting the broker clears this warning",
 		})
 	}
-	return append(all, p.blocked...)
-}
-
-// isCurrent reports whether l is the current log of its partition.
-func (d *Dirs) isCurrent(l *storage.Log) bool {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	e := d.partitions[l.Partition()]
-	return e != nil && e.log.Load() == l
+	return append(all, r.blocked...)
 }

@@ -162,10 +162,10 @@ func TestFutureTimestampIsReportedWhileItBlocksRetention(t *testing.T) {
 func TestRepairStartsDespiteALongTopicName(t *testing.T) {
 	d, p := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a")), part(strings.Repeat("t", 249), 0)
 	appendN(t, mustCreate(t, d, p), 1, 1, 10, 0)
-	if err := d.BeginRepair(p, topicA, 0); err != nil {
+	if err := d.Moves.BeginRepair(p, topicA, 0); err != nil {
 		t.Fatal(err)
 	}
-	if l, err := d.FinishMove(p); err != nil || l.Partition() != p || l.LogEnd() != 0 {
+	if l, err := d.Moves.Finish(p); err != nil || l.Partition() != p || l.LogEnd() != 0 {
 		t.Errorf("the copy has not replaced the log: %v", err)
 	}
 	if err := d.Close(1); err != nil {

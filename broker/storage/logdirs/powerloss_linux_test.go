@@ -199,10 +199,10 @@ func (m *crashModel) topicConfig(topic string) storage.LogConfig {
 
 // recover opens the log of a partition as a broker would, and checks it.
 func (m *crashModel) recover(p *modelPartition) error {
-	if _, err := m.dirs.Adopt(p.name, p.topic, p.movingTo); err != nil {
+	if _, err := m.dirs.Moves.Adopt(p.name, p.topic, p.movingTo); err != nil {
 		return err
 	}
-	if err := m.dirs.CancelMove(p.name); err != nil {
+	if err := m.dirs.Moves.Cancel(p.name); err != nil {
 		return err
 	}
 	if _, err := m.dirs.Restore(p.name, p.topic); err != nil {

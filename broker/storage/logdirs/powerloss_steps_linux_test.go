@@ -36,10 +36,10 @@ var modelSteps = []modelStep{
 	{"flush in the background", 3, (*crashModel).flushInBackground},
 	{"checkpoint the offsets", 2, (*crashModel).checkpointOffsets},
 	{"compact", 2, func(m *crashModel, _ *modelPartition) error {
-		m.dirs.cleanDirtiest(m.t.Context(), m.t.Context())
+		m.dirs.Cleaner.cleanDirtiest(m.t.Context(), m.t.Context())
 		return nil
 	}},
-	{"delete files", 1, func(m *crashModel, _ *modelPartition) error { m.dirs.runPendingDeletes(); return nil }},
+	{"delete files", 1, func(m *crashModel, _ *modelPartition) error { m.dirs.deleter.deleteDue(); return nil }},
 	{"restart cleanly", 1, (*crashModel).restart},
 }
 
@@ -112,7 +112,7 @@ func (m *crashModel) truncate(p *modelPartition) error {
 func (m *crashModel) deleteRecords(p *modelPartition) error {
 	p.start = m.between(p.start, p.highWatermark)
 	_, err := m.dirs.DeleteRecords(p.name, p.start)
-	m.dirs.applyRetention(m.t.Context())
+	m.dirs.Retention.apply(m.t.Context())
 	return err
 }
 
@@ -147,7 +147,7 @@ func (m *crashModel) move(p *modelPartition) error {
 	if current, _ := m.dirs.DirectoryOf(p.name); current == dirA {
 		p.movingTo = dirB
 	}
-	if err := m.dirs.BeginMove(p.name, p.movingTo); err != nil {
+	if err := m.dirs.Moves.Begin(p.name, p.movingTo); err != nil {
 		return err
 	}
 	future, err := m.dirs.Future(p.name)
@@ -160,7 +160,7 @@ func (m *crashModel) move(p *modelPartition) error {
 	if err != nil {
 		return err
 	}
-	if p.log, err = m.dirs.FinishMove(p.name); err == nil {
+	if p.log, err = m.dirs.Moves.Finish(p.name); err == nil {
 		p.log.SetHighWatermark(p.highWatermark)
 	}
 	return err

@@ -45,7 +45,7 @@ func TestProducersExpireOnlyAsConfirmed(t *testing.T) {
 				t.Fatal(err)
 			}
 			appendKeyed(t, l, 5, "k", writtenMs)
-			if d.expireProducers(t.Context()); len(l.Producers().All()) != c.producers {
+			if d.Retention.expireProducers(t.Context()); len(l.Producers().All()) != c.producers {
 				t.Errorf("got %d producers, want %d", len(l.Producers().All()), c.producers)
 			}
 			if err := d.Close(1); err != nil {

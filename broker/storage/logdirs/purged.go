@@ -36,82 +36,95 @@ func (all Purges) Covers(k *RetainedLog) bool {
 }
 
 // Purge schedules all retained logs of a topic for deletion, at an operator's request. Logs that Hold protects remain until the hold is released.
-func (d *Dirs) Purge(p PurgedTopic) { d.purge(p, func(*RetainedLog) bool { return true }) }
+func (r *Retained) Purge(p PurgedTopic) { r.purge(p, func(*RetainedLog) bool { return true }) }
 
 // LearnPurge is like Purge for a purge that another broker reports. It skips the logs of later deletions.
-func (d *Dirs) LearnPurge(p PurgedTopic) { d.purge(p, p.covers) }
+func (r *Retained) LearnPurge(p PurgedTopic) { r.purge(p, p.covers) }
 
-func (d *Dirs) purge(p PurgedTopic, selected func(*RetainedLog) bool) {
-	d.eachRetained(p.TopicID, func(k *retainedEntry) {
+func (r *Retained) purge(p PurgedTopic, selected func(*RetainedLog) bool) {
+	r.each(p.TopicID, func(k *retainedEntry) {
 		if selected(&k.RetainedLog) {
 			k.untilMs = k.heldUntilMs
 		}
 	})
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.purgedChanged = d.notePurged(p) || d.purgedChanged
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.purgedChanged = r.notePurged(p) || r.purgedChanged
 }
 
-// notePurged adds a purge to the list, and reports whether the list has changed. d.mu must be held unless d is not shared yet.
-func (d *Dirs) notePurged(p PurgedTopic) bool {
-	if at := slices.IndexFunc(d.purgedTopics, func(other PurgedTopic) bool { return other.TopicID == p.TopicID }); at >= 0 {
-		if d.purgedTopics[at].MetadataOffset >= p.MetadataOffset {
+// notePurged adds a purge to the list, and reports whether the list has changed. r.mu must be held unless r is not shared yet.
+func (r *Retained) notePurged(p PurgedTopic) bool {
+	if at := slices.IndexFunc(r.purged, func(other PurgedTopic) bool { return other.TopicID == p.TopicID }); at >= 0 {
+		if r.purged[at].MetadataOffset >= p.MetadataOffset {
 			return false
 		}
-		d.purgedTopics = slices.Delete(d.purgedTopics, at, at+1)
+		r.purged = slices.Delete(r.purged, at, at+1)
 	}
-	if d.purgedTopics = append(d.purgedTopics, p); len(d.purgedTopics) > MaxPurged {
-		d.purgedTopics = slices.Clone(d.purgedTopics[1:])
+	if r.purged = append(r.purged, p); len(r.purged) > MaxPurged {
+		r.purged = slices.Clone(r.purged[1:])
 	}
 	return true
 }
 
 // ForgetPurges removes the topics that exist again from the list.
-func (d *Dirs) ForgetPurges(exists func(PurgedTopic) bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	before := len(d.purgedTopics)
-	d.purgedTopics = slices.DeleteFunc(d.purgedTopics, exists)
-	d.purgedChanged = d.purgedChanged || len(d.purgedTopics) != before
+func (r *Retained) ForgetPurges(exists func(PurgedTopic) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := len(r.purged)
+	r.purged = slices.DeleteFunc(r.purged, exists)
+	r.purgedChanged = r.purgedChanged || len(r.purged) != before
 }
 
-// PurgedTopics returns the topics that were purged most recently.
-func (d *Dirs) PurgedTopics() Purges {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	return slices.Clone(d.purgedTopics)
+// Purges returns the topics that were purged most recently.
+func (r *Retained) Purges() Purges {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Clone(r.purged)
+}
+
+func (r *Retained) isPurged(k *RetainedLog) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.purged.Covers(k)
+}
+
+// rewritePurged makes savePurged write the list again, which replaces a damaged file.
+func (r *Retained) rewritePurged() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.purgedChanged = r.purgedChanged || len(r.purged) > 0
 }
 
 // loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
-func (d *Dirs) loadPurged(dir *directory) {
+func (r *Retained) loadPurged(dir *directory) {
 	var topics Purges
-	text, err := d.sidecars(dir, "").Read(sidecar.PurgedTopics)
+	text, err := r.sidecars(dir, "").Read(sidecar.PurgedTopics)
 	if err != nil {
 		return
 	}
 	if err := textsum.Unmarshal(text, &topics); err != nil {
-		d.o.Logger.Warn("replacing the corrupt list of purged topics", "path", dir.Path, "error", err)
-		d.purgedChanged = true
+		r.o.Logger.Warn("replacing the corrupt list of purged topics", "path", dir.Path, "error", err)
+		r.purgedChanged = true
 		return
 	}
 	for _, topic := range topics {
-		d.notePurged(topic)
+		r.notePurged(topic)
 	}
 }
 
 // savePurged writes the list to every log directory if it has changed. It must not be called concurrently with itself.
-func (d *Dirs) savePurged() {
-	d.mu.Lock()
-	changed := d.purgedChanged
-	d.purgedChanged = false
-	d.mu.Unlock()
-	for _, dir := range d.dirs {
+func (r *Retained) savePurged() {
+	r.mu.Lock()
+	changed := r.purgedChanged
+	r.purgedChanged = false
+	r.mu.Unlock()
+	for _, dir := range r.dirs {
 		if !changed || dir.offline() != nil {
 			continue
 		}
-		if err := d.sidecars(dir, "").Store(sidecar.PurgedTopics, d.PurgedTopics()); err != nil {
-			d.checkFsync(dir, err)
-			d.o.Logger.Warn("cannot save the list of purged topics", "path", dir.Path, "error", err)
+		if err := r.sidecars(dir, "").Store(sidecar.PurgedTopics, r.Purges()); err != nil {
+			r.checkFsync(dir, err)
+			r.o.Logger.Warn("cannot save the list of purged topics", "path", dir.Path, "error", err)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestFailedRenameIsRetried(t *testing.T) {
 			_, err = d.reopen(d.partitions[p], l)
 			mustSucceed(t, err)
 			appendSigned(t, d, p, next)
-			if n := len(d.RetainedLogs()); (n == 1) != (name == "retain") {
+			if n := len(d.Retained.List()); (n == 1) != (name == "retain") {
 				t.Errorf("%d logs are retained", n)
 			}
 			mustSucceed(t, d.Close(1))

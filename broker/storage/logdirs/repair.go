@@ -17,94 +17,71 @@ import (
 // recovery would trust records that were never synced.
 
 // isRepairCopy reports whether e is a future log that repairs the current log in the same directory.
-func (d *Dirs) isRepairCopy(e *logEntry) bool {
+func (m *Moves) isRepairCopy(e *logEntry) bool {
 	if !e.future {
 		return false
 	}
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	sibling := d.partitions[e.partition]
+	sibling := m.logs.entry(e.partition)
 	return sibling != nil && sibling.parent == e.parent
 }
 
 // checkCopies resets the offsets of the repair copies that were found in a directory at startup. After an unclean shutdown they are recovered from
 // the first batch, because no checkpoint records how much of them was synced.
-func (d *Dirs) checkCopies(dir *directory) {
-	for _, f := range d.futures {
-		if f.parent == dir && d.isRepairCopy(f) {
+func (m *Moves) checkCopies(dir *directory) {
+	for _, f := range m.futures {
+		if f.parent == dir && m.isRepairCopy(f) {
 			f.recovery, f.start, f.hasStart, f.high = 0, 0, false, kafka.NoOffset
-			d.MarkRepairNeeded()
+			m.logs.MarkRepairNeeded()
 		}
 	}
 }
 
-// MarkRepairNeeded records that a log may need a repair.
-func (d *Dirs) MarkRepairNeeded() { d.mayNeedRepair.Store(true) }
-
-// MayNeedRepair reports whether any log may have needed a repair since startup. It is almost always false, which lets callers skip checking each log.
-func (d *Dirs) MayNeedRepair() bool { return d.mayNeedRepair.Load() }
-
-// CorruptionIn returns the known corruption of one partition, or nil if there is none.
-func (d *Dirs) CorruptionIn(p kafka.TopicPartition) *storage.Corruption {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
-	if e == nil || e.parent.offline() != nil {
-		return nil
-	}
-	return e.corruption()
-}
-
 // Repairing reports whether a partition has a repair copy.
-func (d *Dirs) Repairing(p kafka.TopicPartition) bool {
-	d.mu.RLock()
-	f := d.futures[p]
-	d.mu.RUnlock()
-	return f != nil && d.isRepairCopy(f)
+func (m *Moves) Repairing(p kafka.TopicPartition) bool {
+	f := m.futureOf(p)
+	return f != nil && m.isRepairCopy(f)
 }
 
 // BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
-// partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with FinishMove, or with
-// FinishRepair if the log cannot be opened. CancelMove removes the copy. BeginRepair returns an error if there is not enough disk space for a copy as
+// partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with Finish, or with
+// FinishRepair if the log cannot be opened. Cancel removes the copy. BeginRepair returns an error if there is not enough disk space for a copy as
 // large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
 //
 // Unlike a move, a repair also starts while another directory is offline, or if the topic's name must be shortened in the copy's, because the replica
 // would otherwise stay out of sync. At worst, a restart then leaves a stray.
-func (d *Dirs) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID, leaderBytes int64) error {
-	parent, err := d.repairTarget(p, leaderBytes)
+func (m *Moves) BeginRepair(p kafka.TopicPartition, topic kafka.TopicID, leaderBytes int64) error {
+	parent, err := m.repairTarget(p, leaderBytes)
 	if err != nil {
 		return err
 	}
-	return d.beginFuture(p, parent, topic, d.o.Config(p.Topic), nil)
+	return m.beginFuture(p, parent, topic, m.o.Config(p.Topic), nil)
 }
 
 // CanRepair returns the error that BeginRepair would return now.
-func (d *Dirs) CanRepair(p kafka.TopicPartition, leaderBytes int64) error {
-	_, err := d.repairTarget(p, leaderBytes)
+func (m *Moves) CanRepair(p kafka.TopicPartition, leaderBytes int64) error {
+	_, err := m.repairTarget(p, leaderBytes)
 	return err
 }
 
 // repairTarget returns the directory for the repair copy of a partition.
-func (d *Dirs) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*directory, error) {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+func (m *Moves) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*directory, error) {
+	e := m.logs.entry(p)
 	if e == nil {
 		return nil, fmt.Errorf("repair %s: %w", p, ErrNoLog)
 	}
 	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
-	return e.parent, d.checkRepairSpace(e, max(d.describe(e).SizeBytes, leaderBytes))
+	return e.parent, m.checkRepairSpace(e, max(m.logs.describe(e).SizeBytes, leaderBytes))
 }
 
 // checkRepairSpace returns an error if a copy of the given size alongside e would leave so little disk space that produce requests are rejected.
-func (d *Dirs) checkRepairSpace(e *logEntry, size int64) error {
+func (m *Moves) checkRepairSpace(e *logEntry, size int64) error {
 	free, keep := int64(math.MaxInt64), int64(minFree)
 	if e.parent.disk != nil {
 		s := e.parent.disk.Status()
 		free, keep = s.Free, s.NeedFree
-	} else if usage, err := d.o.FS.GetDiskUsage(e.parent.Path); err == nil {
+	} else if usage, err := m.o.FS.GetDiskUsage(e.parent.Path); err == nil {
 		free = int64(usage.AvailBytes)
 	}
 	if free-size < keep {
@@ -118,9 +95,9 @@ func (d *Dirs) checkRepairSpace(e *logEntry, size int64) error {
 // errReadable is returned if a log that previously failed to open has since been opened.
 var errReadable = errors.New("the log has been opened since the repair started")
 
-// FinishRepair is like FinishMove for a log that cannot be opened. It fails if the log has since been opened.
-func (d *Dirs) FinishRepair(p kafka.TopicPartition) (*storage.Log, error) {
-	return d.finish(p, func(e *logEntry) error {
+// FinishRepair is like Finish for a log that cannot be opened. It fails if the log has since been opened.
+func (m *Moves) FinishRepair(p kafka.TopicPartition) (*storage.Log, error) {
+	return m.finishIf(p, func(e *logEntry) error {
 		if e.log.Load() != nil || e.err == nil {
 			return errReadable
 		}
@@ -129,11 +106,9 @@ func (d *Dirs) FinishRepair(p kafka.TopicPartition) (*storage.Log, error) {
 }
 
 // UnreadableTail returns the records that a repair copy lacks, from the log that cannot be opened (see storage.UnreadableTail).
-func (d *Dirs) UnreadableTail(replacement *storage.Log) (storage.Tail, error) {
+func (m *Moves) UnreadableTail(replacement *storage.Log) (storage.Tail, error) {
 	p := replacement.Partition()
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := m.logs.entry(p)
 	if e == nil {
 		return storage.Tail{}, fmt.Errorf("%s: %w", p, ErrNoLog)
 	}

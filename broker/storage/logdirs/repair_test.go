@@ -38,7 +38,7 @@ func corruptPartition(t *testing.T, d *Dirs, fsys vfs.FS, closed bool) (kafka.To
 
 func beginRepairCopy(t *testing.T, d *Dirs, p kafka.TopicPartition, data []byte) {
 	t.Helper()
-	if err := d.BeginRepair(p, topicA, 0); err != nil {
+	if err := d.Moves.BeginRepair(p, topicA, 0); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := mustFuture(t, d, p).AppendFollower(data, testNow); err != nil {
@@ -58,7 +58,7 @@ func crashes(t *testing.T, disk *vfstest.Crashing, o Options, p kafka.TopicParti
 		if err != nil {
 			t.Fatalf("%s: %v", disk.At[i], err)
 		}
-		adopted, err := again.Adopt(p, topicA, where)
+		adopted, err := again.Moves.Adopt(p, topicA, where)
 		if err != nil {
 			t.Fatalf("%s: %v", disk.At[i], err)
 		}
@@ -79,7 +79,7 @@ func crashes(t *testing.T, disk *vfstest.Crashing, o Options, p kafka.TopicParti
 			}
 		}
 		seen[state]++
-		if again.Repairing(p) {
+		if again.Moves.Repairing(p) {
 			if _, err := again.Future(p); err != nil {
 				t.Fatalf("%s: open the repair copy: %v", disk.At[i], err)
 			}
@@ -137,16 +137,16 @@ func TestRepairSurvivesACrash(t *testing.T) {
 			disk.Images, disk.At = nil, nil
 			beginRepairCopy(t, d, p, data)
 			d.checkpointAll("recovery-point-offset-checkpoint")
-			finish := d.FinishMove
+			finish := d.Moves.Finish
 			if c.closed {
-				finish = d.FinishRepair
+				finish = d.Moves.FinishRepair
 			}
 			l, err := finish(p)
 			if err != nil {
 				t.Fatal(err)
 			}
 			disk.TakeImages("the end")
-			if at, _ := d.DirectoryOf(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Repairing(p) ||
+			if at, _ := d.DirectoryOf(p); at != dirA || !strings.HasSuffix(l.Dir(), "/a/ailing-0") || l.LogEnd() != 18 || d.Moves.Repairing(p) ||
 				d.CorruptionIn(p) != nil {
 				t.Fatal(at, l.Dir(), l.LogEnd(), d.CorruptionIn(p))
 			}
@@ -181,7 +181,7 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 	if got, err := d.readOffsets(d.dirs[0], "recovery-point-offset-checkpoint"); err != nil || got[p] != 18 {
 		t.Errorf("recovery point: got %d, %v; want 18", got[p], err)
 	}
-	if _, err := d.FinishRepair(p); !errors.Is(err, errReadable) {
+	if _, err := d.Moves.FinishRepair(p); !errors.Is(err, errReadable) {
 		t.Errorf("FinishRepair of an open log: got %v, want errReadable", err)
 	}
 	for _, clean := range []bool{true, false} {
@@ -193,14 +193,14 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if !d.Repairing(p) || !d.MayNeedRepair() || mustFuture(t, d, p).LogEnd() != 3 {
+		if !d.Moves.Repairing(p) || !d.MayNeedRepair() || mustFuture(t, d, p).LogEnd() != 3 {
 			t.Fatalf("clean %v: repair copy has log end offset %d, want 3", clean, mustFuture(t, d, p).LogEnd())
 		}
 		if l, err := d.Get(p); err != nil || l.LogEnd() != 18 { // The log must not be truncated at the corruption.
 			t.Fatalf("clean %v: the corrupt log does not end at 18: %v", clean, err)
 		}
 	}
-	if err := d.CancelMove(p); err != nil || d.Repairing(p) {
+	if err := d.Moves.Cancel(p); err != nil || d.Moves.Repairing(p) {
 		t.Fatal(err)
 	}
 	if err := d.Close(1); err != nil {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	iofs "io/fs"
 	"slices"
+	"sync"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
@@ -51,7 +51,7 @@ type retainedID struct {
 	partition kafka.PartitionID
 }
 
-// retainedEntry is the state of a retained log on this broker. Dirs.mu guards its mutable fields.
+// retainedEntry is the state of a retained log on this broker. Retained.mu guards its mutable fields.
 type retainedEntry struct {
 	RetainedLog
 	parent      *directory
@@ -59,92 +59,77 @@ type retainedEntry struct {
 	untilMs     int64  // on the nowMs clock, like the next two fields
 	heldUntilMs int64
 	persistedMs int64
-	detaching   bool // being restored or deleted, and about to leave Dirs.retained
-	partition   kafka.TopicPartition
+	detaching   bool // being restored or deleted, and about to leave Retained.byID
 	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in sidecar.RetainedLog.
 	promised, promiseSaved bool
 }
 
-// DeleteAndRetain removes the logs of deleted topics like Delete, but retains them for keepMs, unless a purge covers them.
-func (d *Dirs) DeleteAndRetain(keepMs int64, logs ...RetainedLog) error {
-	var errs []error
-	renamed := renames{}
-	ps := make([]kafka.TopicPartition, len(logs))
-	for i, k := range logs {
-		ps[i] = kafka.TopicPartition{Topic: k.Topic, Partition: k.Partition}
-	}
-	d.releaseFromWAL(ps)
-	for i, k := range logs {
-		errs = append(errs, d.dropFuture(ps[i], deleting))
-		e := d.detach(ps[i])
-		if e == nil {
-			continue
-		}
-		k.LeftMs = keepMs
-		errs = append(errs, d.remove(e, renamed, func() (bool, error) {
-			d.mu.RLock()
-			purged := d.purgedTopics.Covers(&k)
-			d.mu.RUnlock()
-			if purged {
-				return d.closeAndRename(e, deleting)
-			}
-			return d.retainLog(e, k)
-		}))
-	}
-	return errors.Join(append(errs, d.syncRenamed(renamed)...)...)
+// Retained owns the retained logs of deleted topics, and the list of purged topics. It is safe for concurrent use.
+type Retained struct {
+	*environment
+	logs *Dirs
+	// nextEvictionMs is when disk space is next checked. Only maintain uses it.
+	nextEvictionMs int64
+
+	mu   sync.RWMutex
+	byID map[retainedID]*retainedEntry
+	// purged lists the topics whose logs must not be retained, oldest first. purgedChanged is true until savePurged has written it.
+	purged        Purges
+	purgedChanged bool
 }
 
-// retainLog closes the log of e, renames its directory and registers it as retained. done is false if the directory was never created.
-func (d *Dirs) retainLog(e *logEntry, k RetainedLog) (done bool, err error) {
+// retain closes the log of e, renames its directory and registers it as retained. done is false if the directory was never created.
+func (r *Retained) retain(e *logEntry, k RetainedLog, keepMs int64) (done bool, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.gone = true
 	k.Directory, k.LogStart, k.LogEnd, k.HighWatermark, k.RecoveryPoint = e.parent.ID, e.start, kafka.NoOffset, e.high, e.recovery
+	k.LeftMs = keepMs
 	k.Whole = e.clean // applies if the log has not been opened since startup
 	if l := e.log.Load(); l == nil {
-		k.Size, _ = storage.SizeIn(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.name)) // The size is only informational.
-	} else if !d.closeRetained(l, &k) {
-		d.dropTopicIDs(e.parent, e)
+		k.Size, _ = storage.SizeIn(r.o.FS, r.o.FS.PathJoin(e.parent.Path, e.name)) // The size is only informational.
+	} else if !r.closeLog(l, &k) {
+		r.logs.dropTopicIDs(e.parent, e)
 		return false, nil
 	}
-	d.dropCleaned(e)
-	retained := &retainedEntry{RetainedLog: k, parent: e.parent, name: e.name, partition: e.partition, persistedMs: d.nowMs(), untilMs: d.nowMs() + k.LeftMs}
-	id, err := kafka.RandomUUID(d.o.Random)
+	r.logs.Cleaner.dropCleaned(e)
+	retained := &retainedEntry{RetainedLog: k, parent: e.parent, name: e.name, persistedMs: r.nowMs(), untilMs: r.nowMs() + k.LeftMs}
+	id, err := kafka.RandomUUID(r.o.Random)
 	name := dirName(e.partition, deleting, id)
 	if err == nil {
-		err = d.writeRetainedFile(retained, name, false)
+		err = r.writeMetadata(retained, name, false)
 	}
 	if err != nil {
-		d.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
-		return true, d.rename(e, deleting)
+		r.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
+		return true, r.logs.rename(e, deleting)
 	}
-	if err := d.o.FS.Rename(d.o.FS.PathJoin(e.parent.Path, e.name), d.o.FS.PathJoin(e.parent.Path, name)); err != nil {
+	if err := r.o.FS.Rename(r.o.FS.PathJoin(e.parent.Path, e.name), r.o.FS.PathJoin(e.parent.Path, name)); err != nil {
 		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
-		d.diskError(e.parent, err)
+		r.diskError(e.parent, err)
 		return true, err
 	}
 	retained.name, e.name = name, name
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.addRetained(retained)
+	r.add(retained)
 	return true, nil
 }
 
-// addRetained registers a retained log. d.mu must be held unless d is not shared yet. A partition has two retained logs if the disk of the first was
-// unavailable while the topic was restored and deleted again. The newer log wins and the older one is deleted.
-func (d *Dirs) addRetained(k *retainedEntry) {
+// add registers a retained log. A partition has two retained logs if the disk of the first was unavailable while the topic was restored and
+// deleted again. The newer log wins and the older one is deleted.
+func (r *Retained) add(k *retainedEntry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	id := retainedID{k.TopicID, k.Partition}
-	if other := d.retained[id]; other != nil {
+	if other := r.byID[id]; other != nil {
 		if other.PartitionEpoch > k.PartitionEpoch {
 			k, other = other, k
 		}
-		d.scheduleDelete(other.parent, other.name, aging.ScaleMs(foundDelayMs))
+		r.deleter.addDir(other.parent, other.name, 0, aging.ScaleMs(foundDelayMs))
 	}
-	d.retained[id] = k
+	r.byID[id] = k
 }
 
-// closeRetained closes an open log and records its state in k. It reports whether the log has a directory.
-func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
+// closeLog closes an open log and records its state in k. It reports whether the log has a directory.
+func (r *Retained) closeLog(l *storage.Log, k *RetainedLog) bool {
 	_ = l.CreateDir() // An empty log may have no directory yet. logFailed handles a failure.
 	for _, p := range l.Producers().All() {
 		if p.TransactionFirst != kafka.NoOffset {
@@ -154,19 +139,19 @@ func (d *Dirs) closeRetained(l *storage.Log, k *RetainedLog) bool {
 	k.LogStart, k.LogEnd, k.HighWatermark, k.Size = l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Size()
 	intact, err := l.CloseWithoutSync()
 	if err != nil {
-		d.o.Logger.Warn("cannot close removed log", "partition", l.Partition().String(), "error", err)
+		r.o.Logger.Warn("cannot close removed log", "partition", l.Partition().String(), "error", err)
 	}
 	k.Whole, k.RecoveryPoint = intact, l.RecoveryPoint()
-	d.clearPending(l)
+	r.logs.clearPending(l)
 	return l.DirCreated()
 }
 
-// writeRetainedFile writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
+// writeMetadata writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
 // survive a power loss only if sync is true.
-func (d *Dirs) writeRetainedFile(k *retainedEntry, name string, sync bool) error {
-	store := d.sidecars(k.parent, k.name).StoreUnsynced
+func (r *Retained) writeMetadata(k *retainedEntry, name string, sync bool) error {
+	store := r.sidecars(k.parent, k.name).StoreUnsynced
 	if sync {
-		store = d.sidecars(k.parent, k.name).Store
+		store = r.sidecars(k.parent, k.name).Store
 	}
 	return store(sidecar.RetainedLog, retainedMetadata{k.RetainedLog, name, k.promised})
 }
@@ -205,45 +190,45 @@ func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
 	return logs, nil
 }
 
-// loadDeleted registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its metadata file is unreadable,
+// load registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its metadata file is unreadable,
 // a restored topic may rely on the log, so it becomes a stray.
-func (d *Dirs) loadDeleted(e *logEntry) error {
-	note, err := readRetained(d.o.FS, e.parent.Path, e.name)
+func (r *Retained) load(e *logEntry) error {
+	note, err := readRetained(r.o.FS, e.parent.Path, e.name)
 	if err != nil {
-		d.o.Logger.Warn("cannot read the metadata file of a retained log, renaming the log to a stray", "path", d.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
-		return d.strayAtStartup(e, deletion.StrayUnknown)
+		r.o.Logger.Warn("cannot read the metadata file of a retained log, renaming the log to a stray", "path", r.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
+		return r.logs.Strays.addAtStartup(e, deletion.StrayUnknown)
 	}
 	if note == nil {
-		d.scheduleDelete(e.parent, e.name, aging.ScaleMs(foundDelayMs))
+		r.deleter.addDir(e.parent, e.name, 0, aging.ScaleMs(foundDelayMs))
 		return nil
 	}
 	if note.Promised { // A killed process may have replaced the file without an fsync of its name, and a repeated hold does not write it again.
-		if err := vfs.SyncDir(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.name)); err != nil {
+		if err := vfs.SyncDir(r.o.FS, r.o.FS.PathJoin(e.parent.Path, e.name)); err != nil {
 			return err
 		}
 	}
-	now := d.nowMs()
+	now := r.nowMs()
 	k := &retainedEntry{
-		RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, partition: e.partition, persistedMs: now, untilMs: now + note.LeftMs,
+		RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, persistedMs: now, untilMs: now + note.LeftMs,
 		promised: note.Promised, promiseSaved: note.Promised,
 	}
 	if k.promised {
 		k.heldUntilMs = now + holdMs // The restore request may still be under way.
 	}
-	if d.purgedTopics.Covers(&k.RetainedLog) {
+	if r.isPurged(&k.RetainedLog) {
 		k.untilMs = k.heldUntilMs
 	}
-	d.addRetained(k)
+	r.add(k)
 	return nil
 }
 
-// RetainedLogs lists the logs of deleted topics that can be restored.
-func (d *Dirs) RetainedLogs() []RetainedLog {
-	now := d.nowMs()
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	all := make([]RetainedLog, 0, len(d.retained))
-	for _, k := range d.retained {
+// List lists the logs of deleted topics that can be restored.
+func (r *Retained) List() []RetainedLog {
+	now := r.nowMs()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	all := make([]RetainedLog, 0, len(r.byID))
+	for _, k := range r.byID {
 		if k.parent.failure.Load() == nil && k.untilMs > now {
 			one := k.RetainedLog
 			one.LeftMs, one.Synced = k.untilMs-now, k.Synced && (!k.promised || k.promiseSaved)
@@ -253,11 +238,11 @@ func (d *Dirs) RetainedLogs() []RetainedLog {
 	return all
 }
 
-// RetainedBytes returns the total size of the records in retained logs.
-func (d *Dirs) RetainedBytes() (sum int64) {
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	for _, k := range d.retained {
+// Bytes returns the total size of the records in retained logs.
+func (r *Retained) Bytes() (sum int64) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, k := range r.byID {
 		sum += k.Size
 	}
 	return sum
@@ -265,17 +250,17 @@ func (d *Dirs) RetainedBytes() (sum int64) {
 
 // Hold protects the retained logs of a topic regardless of their window and of disk space, because a restore is imminent. The hold is durable once the
 // logs are listed as synced. It lasts for at least two minutes, and until ReleaseHolds.
-func (d *Dirs) Hold(topic kafka.TopicID) {
-	until := d.nowMs() + holdMs
-	d.eachRetained(topic, func(k *retainedEntry) { k.promised, k.heldUntilMs, k.untilMs = true, until, max(k.untilMs, until) })
+func (r *Retained) Hold(topic kafka.TopicID) {
+	until := r.nowMs() + holdMs
+	r.each(topic, func(k *retainedEntry) { k.promised, k.heldUntilMs, k.untilMs = true, until, max(k.untilMs, until) })
 }
 
 // EndedHolds reports whether any hold has outlasted its restore request, and returns the time to pass to ReleaseHolds.
-func (d *Dirs) EndedHolds() (asOfMs int64, found bool) {
-	now := d.nowMs()
-	d.mu.RLock()
-	defer d.mu.RUnlock()
-	for _, k := range d.retained {
+func (r *Retained) EndedHolds() (asOfMs int64, found bool) {
+	now := r.nowMs()
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, k := range r.byID {
 		if k.promised && k.heldUntilMs <= now {
 			return now, true
 		}
@@ -284,11 +269,11 @@ func (d *Dirs) EndedHolds() (asOfMs int64, found bool) {
 }
 
 // ReleaseHolds releases the holds that EndedHolds found, except for the logs that are needed. The caller must have confirmed its metadata in between.
-// needed must not call Dirs.
-func (d *Dirs) ReleaseHolds(asOfMs int64, needed func(kafka.TopicID, kafka.PartitionID) bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for id, k := range d.retained {
+// needed must not call Dirs or its owners.
+func (r *Retained) ReleaseHolds(asOfMs int64, needed func(kafka.TopicID, kafka.PartitionID) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, k := range r.byID {
 		if k.promised && k.heldUntilMs <= asOfMs {
 			if k.promised = needed(id.topic, id.partition); k.promised {
 				k.heldUntilMs = asOfMs + holdMs
@@ -297,79 +282,46 @@ func (d *Dirs) ReleaseHolds(asOfMs int64, needed func(kafka.TopicID, kafka.Parti
 	}
 }
 
-func (d *Dirs) eachRetained(topic kafka.TopicID, do func(*retainedEntry)) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for id, k := range d.retained {
+func (r *Retained) each(topic kafka.TopicID, do func(*retainedEntry)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, k := range r.byID {
 		if id.topic == topic && !k.detaching {
 			do(k)
 		}
 	}
 }
 
-// Restore restores the retained log of a partition whose deleted topic exists again, possibly under another name, or the stray that was chosen for the
-// topic's adoption. It reports whether there was such a log. The log is opened on first use. After an error, the caller may retry and must not create
-// another log for the partition in the meantime.
-func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
+// restore is Dirs.Restore for a retained log.
+func (r *Retained) restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error) {
 	id := retainedID{topic, p.Partition}
-	d.mu.Lock()
-	k := d.retained[id]
-	if k == nil || k.detaching || d.partitions[p] != nil || k.parent.failure.Load() != nil {
-		d.mu.Unlock()
-		return d.adoptStray(p, topic)
+	r.mu.Lock()
+	k := r.byID[id]
+	if k == nil || k.detaching || r.logs.entry(p) != nil || k.parent.failure.Load() != nil {
+		r.mu.Unlock()
+		return false, nil
 	}
 	k.detaching = true
-	d.mu.Unlock()
+	r.mu.Unlock()
 	name := dirName(p, current, kafka.UUID{})
-	err := persistTopicID(d.o.FS, d.o.FS.PathJoin(k.parent.Path, k.name), topic) // The log may have been deleted before its first flush.
-	if d.checkFsync(k.parent, err); err == nil {
-		err = d.restoreDir(k.parent, k.name, name)
+	err := persistTopicID(r.o.FS, r.o.FS.PathJoin(k.parent.Path, k.name), topic) // The log may have been deleted before its first flush.
+	if r.checkFsync(k.parent, err); err == nil {
+		err = r.logs.restoreDir(k.parent, k.name, name)
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if err != nil {
 		k.detaching = false
 		return false, err
 	}
-	delete(d.retained, id)
-	if at := slices.IndexFunc(d.purgedTopics, func(p PurgedTopic) bool { return p.TopicID == topic }); at >= 0 {
-		d.purgedTopics, d.purgedChanged = slices.Delete(d.purgedTopics, at, at+1), true
+	delete(r.byID, id)
+	if at := slices.IndexFunc(r.purged, func(p PurgedTopic) bool { return p.TopicID == topic }); at >= 0 {
+		r.purged, r.purgedChanged = slices.Delete(r.purged, at, at+1), true
 	}
-	d.partitions[p] = &logEntry{
+	r.logs.makeCurrent(&logEntry{
 		partition: p, parent: k.parent, name: name, recovery: k.RecoveryPoint, start: k.LogStart, high: k.HighWatermark,
 		clean: k.Whole && k.Synced, restored: true,
-	}
-	k.parent.logs++
-	d.o.Logger.Info("restored the log of a deleted topic", "partition", p.String(), "path", k.parent.Path)
+	}, false)
+	r.o.Logger.Info("restored the log of a deleted topic", "partition", p.String(), "path", k.parent.Path)
 	return true, nil
-}
-
-// restoreDir renames the directory of a retained log or a stray to a current partition name. It removes the metadata files only after the new name is
-// durable, because a power loss could otherwise bring back the old name without them.
-func (d *Dirs) restoreDir(parent *directory, from, name string) error {
-	if err := d.checkDirName(name); err != nil {
-		return err
-	}
-	fs := d.o.FS
-	// An open log takes the leader epoch checkpoint to be durable, but the deletion may have written it without an fsync.
-	if err := d.syncFile(fs.PathJoin(parent.Path, from, checkpoint.EpochsFile)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
-		err = fmt.Errorf("fsync the leader epochs of %s in log directory %s: %w", from, parent.Path, err)
-		d.diskError(parent, err)
-		return err
-	}
-	if err := fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, name)); err != nil {
-		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, name, parent.Path, err)
-		d.diskError(parent, err)
-		return err
-	}
-	if err := parent.sync(); err != nil {
-		d.diskError(parent, fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err))
-		return nil
-	}
-	for _, file := range []string{sidecar.RetainedLog.Name, sidecar.StrayLog.Name} {
-		if err := d.sidecars(parent, name).Remove(file); err != nil {
-			d.o.Logger.Warn("restored a log but could not remove its metadata file", "path", fs.PathJoin(parent.Path, name, file), "error", err)
-		}
-	}
-	return nil
 }

@@ -28,7 +28,7 @@ func TestRetainedLogsSurviveACrash(t *testing.T) {
 	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
-	d.maintainRetained()
+	d.Retained.maintain()
 	disk.TakeImages("synced")
 	safe := len(disk.Images) - 3
 	if was, err := d.Restore(p, topicA); !was || err != nil {
@@ -43,7 +43,7 @@ func TestRetainedLogsSurviveACrash(t *testing.T) {
 		crashed.FS = image
 		again := mustOpenDirs(t, crashed)
 		_, exists := again.DirectoryOf(p)
-		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.RetainedLogs()) == 0 {
+		if killed := i%3 == 2; (killed || i >= safe) && !exists && len(again.Retained.List()) == 0 {
 			t.Errorf("%s: the log is lost", at)
 		}
 		if !exists {
@@ -72,7 +72,7 @@ func TestUnopenedRestoredLogs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if synced {
-			d.maintainRetained()
+			d.Retained.maintain()
 		}
 		if was, err := d.Restore(part("t", 0), topicA); !was || err != nil {
 			t.Fatal(was, err)
@@ -117,12 +117,12 @@ func TestPurgedBeforeTheDeletion(t *testing.T) {
 	for i := range 2 {
 		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 	}
-	d.Purge(PurgedTopic{topicA, 10})
+	d.Retained.Purge(PurgedTopic{topicA, 10})
 	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2, MetadataOffset: 10},
 		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2, MetadataOffset: 10}); err != nil {
 		t.Fatal(err)
 	}
-	if kept := d.RetainedLogs(); len(kept) != 0 {
+	if kept := d.Retained.List(); len(kept) != 0 {
 		t.Errorf("got retained logs %+v, want none", kept)
 	}
 	if _, exists := d.DirectoryOf(kafka.TopicPartition{Topic: "t"}); exists {

@@ -58,7 +58,7 @@ func TestRestoreAfterTransientError(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if kept := d.RetainedLogs(); len(kept) != 0 {
+		if kept := d.Retained.List(); len(kept) != 0 {
 			t.Errorf("%s: permanently deleted log is retained: %+v", c.name, kept)
 		}
 		if err := d.Close(1); err != nil {
@@ -87,9 +87,9 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 		}
 	}
 	d := mustOpenDirs(t, o)
-	if kept := d.RetainedLogs(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.pendingDeletes) != 1 ||
-		!strings.HasPrefix(d.pendingDeletes[0].path, "/b/") {
-		t.Errorf("got retained logs %+v and pending deletions %+v, want the newer log retained and the one in /b deleted", kept, d.pendingDeletes)
+	if kept := d.Retained.List(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.deleter.pending) != 1 ||
+		!strings.HasPrefix(d.deleter.pending[0].path, "/b/") {
+		t.Errorf("got retained logs %+v and pending deletions %+v, want the newer log retained and the one in /b deleted", kept, d.deleter.pending)
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
@@ -103,13 +103,13 @@ func TestHeldLogsAreNotEvicted(t *testing.T) {
 	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}); err != nil {
 		t.Fatal(err)
 	}
-	k := d.retained[retainedID{topicA, 0}]
-	d.Hold(topicA)
-	if d.evictOne(k) || len(d.RetainedLogs()) != 1 {
+	k := d.Retained.byID[retainedID{topicA, 0}]
+	d.Retained.Hold(topicA)
+	if d.Retained.evictOne(k) || len(d.Retained.List()) != 1 {
 		t.Error("held log was evicted")
 	}
-	d.ReleaseHolds(d.nowMs()+holdMs, func(kafka.TopicID, kafka.PartitionID) bool { return false })
-	if !d.evictOne(k) || len(d.RetainedLogs()) != 0 {
+	d.Retained.ReleaseHolds(d.nowMs()+holdMs, func(kafka.TopicID, kafka.PartitionID) bool { return false })
+	if !d.Retained.evictOne(k) || len(d.Retained.List()) != 0 {
 		t.Error("log was not evicted after the hold was released")
 	}
 	if err := d.Close(1); err != nil {
@@ -137,21 +137,21 @@ func TestManyRetainedLogs(t *testing.T) {
 			}
 		}
 		safe := func() (n int) {
-			for _, k := range d.RetainedLogs() {
+			for _, k := range d.Retained.List() {
 				if k.Synced {
 					n++
 				}
 			}
 			return n
 		}
-		if d.RetainedBytes() == 0 {
+		if d.Retained.Bytes() == 0 {
 			t.Error("retained logs have a total size of 0")
 		}
-		if d.maintainRetained(); safe() == 0 || safe() > partitions/2 {
+		if d.Retained.maintain(); safe() == 0 || safe() > partitions/2 {
 			t.Errorf("%d of %d logs synced after the first pass, want some but at most half", safe(), partitions)
 		}
-		d.Hold(topicA)
-		if d.maintainRetained(); safe() != partitions {
+		d.Retained.Hold(topicA)
+		if d.Retained.maintain(); safe() != partitions {
 			t.Errorf("%d of %d logs synced after the hold, want all", safe(), partitions)
 		}
 	})

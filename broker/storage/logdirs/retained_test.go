@@ -37,7 +37,7 @@ func TestRetainedLogs(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		for _, k := range d.RetainedLogs() {
+		for _, k := range d.Retained.List() {
 			if k.LogEnd != 10 && k.Partition != 3 || !k.Synced || k.Configs["k"] != "v" ||
 				k.Directory != o.Directories[0].ID || k.LeftMs > (23*time.Hour).Milliseconds() {
 				t.Errorf("unexpected retained log %+v", k)
@@ -62,7 +62,7 @@ func TestRetainedLogs(t *testing.T) {
 
 		d = mustOpenDirs(t, o)
 		stop = runDirs(d)
-		if n := len(d.RetainedLogs()); n != 3 {
+		if n := len(d.Retained.List()); n != 3 {
 			t.Errorf("got %d retained logs after a restart, want 3", n)
 		}
 		revive(part("other", 1), topicA, true)
@@ -71,13 +71,13 @@ func TestRetainedLogs(t *testing.T) {
 		}
 		time.Sleep(day)
 		synctest.Wait()
-		if n := storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), "-delete"); n != 0 || len(d.RetainedLogs()) != 0 {
+		if n := storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), "-delete"); n != 0 || len(d.Retained.List()) != 0 {
 			t.Errorf("got %d deleted directories after expiry, want 0", n)
 		}
 		if err := d.DeleteAndRetain(day.Milliseconds(), RetainedLog{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
 			t.Fatal(err)
 		}
-		d.Purge(PurgedTopic{topicA, 10})
+		d.Retained.Purge(PurgedTopic{topicA, 10})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n := storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), "-delete"); n != 0 {

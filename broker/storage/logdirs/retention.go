@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -17,30 +20,54 @@ import (
 // earlyRetentionMs is the interval of the additional retention checks while a disk is low on space, a confirmation has failed, or a claim is waiting.
 const earlyRetentionMs = 10_000
 
-// runRetention applies retention periodically until ctx is done.
-func (d *Dirs) runRetention(ctx context.Context) {
-	timer := d.o.Clock.NewTimer(d.o.Times.FirstRetention)
+// Retention deletes expired records and producers. It is also the shell around deletion.Permits, from which Cleaner obtains its permits. It is safe for
+// concurrent use.
+type Retention struct {
+	*environment
+	logs   *Dirs
+	due    atomic.Bool   // a confirmation has failed, or a claim is waiting
+	early  chan struct{} // signaled to run a check before its interval has elapsed
+	lastMs atomic.Int64  // time of the last check
+
+	mu      sync.Mutex
+	permits deletion.Permits
+	// failure is the reason why the last confirmation failed, or nil.
+	failure error
+	// clockLead is how far this broker's clock was ahead of the last confirmation.
+	clockLead time.Duration
+	// unconfirmed has the logs from which records were deleted without a confirmation. An entry is removed once its policy has been confirmed.
+	unconfirmed map[*storage.Log]deletion.Policy
+	// blocked has a problem for each log whose last retention check stopped at a future timestamp.
+	blocked []problem.Problem
+}
+
+// run applies retention periodically until ctx is done.
+func (r *Retention) run(ctx context.Context) {
+	timer := r.o.Clock.NewTimer(r.o.Times.FirstRetention)
 	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-timer.C():
-		case <-d.earlyRetention:
+		case <-r.early:
 		}
-		d.applyRetention(ctx)
-		d.lastRetentionMs.Store(d.nowMs())
-		timer.Reset(d.o.Times.Retention)
+		r.apply(ctx)
+		r.lastMs.Store(r.nowMs())
+		timer.Reset(r.o.Times.Retention)
 	}
 }
 
-// expediteRetention triggers an early retention check if one is needed.
-func (d *Dirs) expediteRetention() {
-	if d.nowMs()-d.lastRetentionMs.Load() < earlyRetentionMs {
+// request asks for an early retention check.
+func (r *Retention) request() { r.due.Store(true) }
+
+// expedite triggers an early retention check if one is needed.
+func (r *Retention) expedite() {
+	if r.nowMs()-r.lastMs.Load() < earlyRetentionMs {
 		return
 	}
-	if d.retentionDue.Load() || slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.low() && dir.offline() == nil }) {
-		signal(d.earlyRetention)
+	if r.due.Load() || slices.ContainsFunc(r.dirs, func(dir *directory) bool { return dir.low() && dir.offline() == nil }) {
+		signal(r.early)
 	}
 }
 
@@ -51,104 +78,95 @@ type selected[T any] struct {
 	selection T
 }
 
-// applyRetention selects the expired records of all logs, obtains one confirmation, and deletes them.
-func (d *Dirs) applyRetention(ctx context.Context) {
-	d.retentionDue.Store(false)
+// apply selects the expired records of all logs, obtains one confirmation, and deletes them.
+func (r *Retention) apply(ctx context.Context) {
+	r.due.Store(false)
 	var expired []selected[storage.Expiry]
-	for _, e := range d.list(nil) {
+	for _, e := range r.logs.list(nil) {
 		if ctx.Err() != nil {
 			return
 		}
-		l, err := d.open(e)
+		l, err := r.logs.open(e)
 		if err != nil {
 			continue // The error was logged when it first occurred.
 		}
-		d.deleteOld(e, l)
-		if !d.governed(l) {
+		r.deleteOld(e, l)
+		if !r.governed(l) {
 			continue
 		}
-		if x, ok, _ := l.SelectExpired(d.wallMs()); ok { // logFailed handles an error.
+		if x, ok, _ := l.SelectExpired(r.wallMs()); ok { // logFailed handles an error.
 			expired = append(expired, selected[storage.Expiry]{e, l, x})
 		}
 	}
 	var unconfirmed permitFunc
-	if len(expired) > 0 || d.confirmationOverdue() {
-		permits, confirmed := d.confirm(ctx)
+	if len(expired) > 0 || r.confirmationOverdue() {
+		permits, confirmed := r.confirm(ctx)
 		for _, s := range expired {
 			if permit, ok := permits(s.entry.parent); ok && ctx.Err() == nil {
-				d.expire(s, permit)
+				r.expire(s, permit)
 			}
 		}
 		if !confirmed {
 			unconfirmed = permits
 		}
 	}
-	d.shortenAll(ctx, unconfirmed)
-	d.findBlocked(ctx)
+	r.shortenAll(ctx, unconfirmed)
+	r.findBlocked(ctx)
 }
 
 // findBlocked records the logs whose retention has stopped at a future timestamp.
-func (d *Dirs) findBlocked(ctx context.Context) {
+func (r *Retention) findBlocked(ctx context.Context) {
 	var found []problem.Problem
-	for _, e := range d.list(nil) {
-		if l := e.log.Load(); l != nil && d.governed(l) && ctx.Err() == nil {
-			if blocked, _ := l.RetentionBlocked(d.wallMs()); blocked { // logFailed handles an error.
+	for _, e := range r.logs.list(nil) {
+		if l := e.log.Load(); l != nil && r.governed(l) && ctx.Err() == nil {
+			if blocked, _ := l.RetentionBlocked(r.wallMs()); blocked { // logFailed handles an error.
 				found = append(found, problem.RetentionBlocked(e.partition.String()))
 			}
 		}
 	}
 	slices.SortFunc(found, func(a, b problem.Problem) int { return slices.Compare(a.Partitions, b.Partitions) })
-	d.permits.mu.Lock()
-	defer d.permits.mu.Unlock()
-	d.permits.blocked = found
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.blocked = found
 }
 
 // deleteOld removes the segments of a log that need no permit.
-func (d *Dirs) deleteOld(e *logEntry, l *storage.Log) {
-	paths, _ := l.DeleteOldSegments(d.wallMs())
-	d.segmentsDeleted(e, l, paths)
+func (r *Retention) deleteOld(e *logEntry, l *storage.Log) {
+	paths, _ := l.DeleteOldSegments(r.wallMs())
+	r.segmentsDeleted(e, l, paths)
 }
 
-func (d *Dirs) expire(s selected[storage.Expiry], permit deletion.Permit) {
+func (r *Retention) expire(s selected[storage.Expiry], permit deletion.Permit) {
 	from := s.log.LogStart()
 	paths, _ := s.log.Expire(s.selection, permit)
 	periodic.Retention.DoneIf(len(paths) > 0)
-	d.recordDeletion(s.log, from, s.selection.Policy(), permit)
-	d.segmentsDeleted(s.entry, s.log, paths)
+	r.recordDeletion(s.log, from, s.selection.Policy(), permit)
+	r.segmentsDeleted(s.entry, s.log, paths)
 }
 
 // segmentsDeleted schedules the deletion of the files of removed segments. If the log has failed, logFailed has handled that, and Open deletes the files.
-func (d *Dirs) segmentsDeleted(e *logEntry, l *storage.Log, paths []string) {
+func (r *Retention) segmentsDeleted(e *logEntry, l *storage.Log, paths []string) {
 	if len(paths) == 0 || l.Err() != nil {
 		return
 	}
-	d.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
+	r.o.Logger.Info("deleted segments due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"local_start", int64(l.LocalStart()), "files", len(paths))
-	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
+	r.deleter.addFiles(e.parent, paths, l.Config().FileDeleteDelayMs)
 }
 
 // expireProducers expires idle producers in all open logs. Any other log expires them once it has been opened. A forgotten producer's retries are written
 // again, so this needs a confirmation like any deletion, even on a full disk.
-func (d *Dirs) expireProducers(ctx context.Context) {
-	permitFor, confirmed := d.confirm(ctx)
+func (r *Retention) expireProducers(ctx context.Context) {
+	permitFor, confirmed := r.confirm(ctx)
 	if !confirmed {
 		return
 	}
-	for _, e := range d.listAll(nil) {
+	for _, e := range r.logs.listAll(nil) {
 		if l := e.log.Load(); l != nil {
 			permit, _ := permitFor(e.parent)
 			expired := l.Producers().Expire(permit.NowMs)
 			periodic.ProducerExpiry.DoneIf(expired > 0)
 		}
-	}
-}
-
-// scheduleFileDeletes schedules the deletion of files.
-func (d *Dirs) scheduleFileDeletes(parent *directory, paths []string, delayMs int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, path := range paths {
-		d.pendingDeletes = append(d.pendingDeletes, pendingDelete{parent: parent, path: path, atMs: d.nowMs() + delayMs})
 	}
 }
 
@@ -168,80 +186,77 @@ func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Off
 
 // shortenAll deletes the excess of the first segments on the disks that are low on space. permits is the result of a confirmation that has just failed, or
 // nil.
-func (d *Dirs) shortenAll(ctx context.Context, permits permitFunc) {
+func (r *Retention) shortenAll(ctx context.Context, permits permitFunc) {
 	var excesses []selected[storage.Excess]
-	for _, e := range d.list(func(e *logEntry) bool { return e.parent.low() }) {
-		if l := e.log.Load(); l != nil && d.governed(l) && ctx.Err() == nil {
-			if x, ok := l.FindExcess(d.wallMs()); ok {
+	for _, e := range r.logs.list(func(e *logEntry) bool { return e.parent.low() }) {
+		if l := e.log.Load(); l != nil && r.governed(l) && ctx.Err() == nil {
+			if x, ok := l.FindExcess(r.wallMs()); ok {
 				excesses = append(excesses, selected[storage.Excess]{e, l, x})
 			}
 		}
 	}
 	if len(excesses) > 0 && permits == nil {
-		permits, _ = d.confirm(ctx)
+		permits, _ = r.confirm(ctx)
 	}
 	for _, s := range excesses {
 		if permit, ok := permits(s.entry.parent); ok && s.entry.parent.low() && ctx.Err() == nil {
-			d.shorten(ctx, s.entry, s.log, s.selection, permit)
+			r.shorten(ctx, s.entry, s.log, s.selection, permit)
 		}
 	}
 }
 
 // shorten deletes the excess of the first segment of a log. If that is not possible now, the next retention check tries again.
-func (d *Dirs) shorten(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) {
+func (r *Retention) shorten(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) {
 	if !e.parent.disk.Borrow(x.Rest) {
 		return
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	d.mu.Lock()
-	claimed := d.claim(l, stop)
-	d.mu.Unlock()
-	if !claimed {
+	if !r.logs.Cleaner.claim(l, stop) {
 		return
 	}
-	defer d.doneCleaning(l)
-	switch err := d.replaceFirst(ctx, e, l, x, permit); {
+	defer r.logs.Cleaner.release(l)
+	switch err := r.replaceFirst(ctx, e, l, x, permit); {
 	case vfs.NoSpace(err):
-		d.reportExhaustion(e.parent, "retention is paused", err)
+		r.reportExhaustion(e.parent, "retention is paused", err)
 	case err != nil && !errors.Is(err, storage.ErrRewriteAborted) && l.Err() == nil:
-		d.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
+		r.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
 	}
 }
 
 // replaceFirst replaces the first segment of a log with the part of it that must be kept.
-func (d *Dirs) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) error {
+func (r *Retention) replaceFirst(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) error {
 	from := l.LogStart()
 	x, err := l.PrepareShorten(x, permit)
 	if err != nil {
 		return err
 	}
-	d.recordDeletion(l, from, x.Policy(), permit)
+	r.recordDeletion(l, from, x.Policy(), permit)
 	if x.Rest > 0 {
-		if err := d.persistShortenedStart(e, l); err != nil {
+		if err := r.persistShortenedStart(e, l); err != nil {
 			return err
 		}
 	}
-	paths, err := l.Shorten(ctx, x, d.wallMs())
-	d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
+	paths, err := l.Shorten(ctx, x, r.wallMs())
+	r.deleter.addFiles(e.parent, paths, l.Config().FileDeleteDelayMs)
 	if err != nil {
 		return err
 	}
-	d.runPendingDeletes() // The next log may need the space.
-	d.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
+	r.deleter.deleteDue() // The next log may need the space.
+	r.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"bytes", x.Bytes)
 	return nil
 }
 
 // persistShortenedStart persists the log start offset and the recovery point before a segment is shortened. After a crash, the log then keeps its new start
 // offset, and recovery starts after this segment, from a snapshot that still contains the producers of the deleted records.
-func (d *Dirs) persistShortenedStart(e *logEntry, l *storage.Log) error {
+func (r *Retention) persistShortenedStart(e *logEntry, l *storage.Log) error {
 	if err := l.Flush(); err != nil {
 		return err
 	}
 	for _, name := range []string{checkpoint.LogStart, checkpoint.RecoveryPoint} {
-		if err := d.writeCheckpoint(e.parent, name, false); err != nil {
-			d.checkFsync(e.parent, err)
+		if err := r.logs.writeCheckpoint(e.parent, name, false); err != nil {
+			r.checkFsync(e.parent, err)
 			return err
 		}
 	}

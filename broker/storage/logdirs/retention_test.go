@@ -74,7 +74,7 @@ func TestDirsCompact(t *testing.T) {
 		o.Config = func(string) storage.LogConfig { c := defaultConfig(); c.Compact, c.Delete = true, false; return c }
 		o.Cleaner = storage.CleanerOptions{Threads: 2, KeyMemory: 1 << 20, Backoff: time.Second, BytesPerSecond: 1 << 20}
 		d := mustOpenDirs(t, o)
-		if s := d.CleanerStats(); s != (CleanerStats{}) {
+		if s := d.Cleaner.Stats(); s != (CleanerStats{}) {
 			t.Errorf("before the first scan: %+v", s)
 		}
 		stop := runDirs(d)
@@ -100,11 +100,11 @@ func TestDirsCompact(t *testing.T) {
 				t.Errorf("log %d has offsets %v", i, got)
 			}
 			e := d.partitions[part("t", i)]
-			if at := d.cleaned(e); at != 10 {
+			if at := d.Cleaner.cleaned(e); at != 10 {
 				t.Errorf("log %d: got cleaner checkpoint %d, want 10", i, at)
 			}
 		}
-		if s := d.CleanerStats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceScan > time.Second || s.Took <= 0 {
+		if s := d.Cleaner.Stats(); s.Uncleanable != 0 || s.DirtyRatio != 0 || s.SinceScan > time.Second || s.Took <= 0 {
 			t.Errorf("after all are compacted: %+v", s)
 		}
 		if err := errors.Join(d.Delete(part("t", 0))); err != nil {
@@ -115,7 +115,7 @@ func TestDirsCompact(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = mustOpenDirs(t, o)
-		if got := d.cleaner.offsets[d.dirs[0]]; len(got) != 2 || got[part("t", 1)] != 10 {
+		if got := d.Cleaner.checkpoints[d.dirs[0]]; len(got) != 2 || got[part("t", 1)] != 10 {
 			t.Errorf("after a restart: %v", got)
 		}
 		if err := d.Close(1); err != nil {

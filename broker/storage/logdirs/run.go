@@ -25,15 +25,15 @@ func (d *Dirs) Run(ctx context.Context) {
 	work.Go(func() { d.flushWanted(ctx) })
 	work.Go(func() { d.files.RunWriteback(ctx) })
 	work.Go(func() { d.runDirCreator(ctx) })
-	work.Go(func() { d.awaitConfig(ctx); d.runRetention(ctx) })
+	work.Go(func() { d.awaitConfig(ctx); d.Retention.run(ctx) })
 	work.Go(func() {
-		d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, func() { d.expireProducers(ctx) })
+		d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, func() { d.Retention.expireProducers(ctx) })
 	})
 	work.Go(func() {
 		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
 			d.flushOld(ctx)
-			d.expediteRetention()
-			d.runPendingDeletes()
+			d.Retention.expedite()
+			d.deleter.deleteDue()
 			_ = d.retryRemovals() // diskError has logged any error.
 			d.reopenExhausted()
 			d.retryPendingDirs()
@@ -42,10 +42,10 @@ func (d *Dirs) Run(ctx context.Context) {
 			d.retryInventories()
 		})
 	})
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.maintainRetained) }) // separate, because it waits for fsyncs
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.evictCopied) })
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.Retained.maintain) }) // separate, because it waits for fsyncs
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.Retention.evictCopied) })
 	work.Go(func() { d.reconcileTiering(ctx) })
-	work.Go(func() { d.runCleaners(ctx) })
+	work.Go(func() { d.Cleaner.run(ctx) })
 	d.runCheckpoints(ctx)
 	work.Wait()
 }
@@ -83,8 +83,8 @@ func (d *Dirs) runCheckpoints(ctx context.Context) {
 }
 
 // every calls f after the delay first, and then again interval after each call returns.
-func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func()) {
-	timer := d.o.Clock.NewTimer(first)
+func (env *environment) every(ctx context.Context, first, interval time.Duration, f func()) {
+	timer := env.o.Clock.NewTimer(first)
 	defer timer.Stop()
 	for {
 		select {
@@ -98,8 +98,8 @@ func (d *Dirs) every(ctx context.Context, first, interval time.Duration, f func(
 }
 
 // pause waits for a duration. It returns false if ctx is done first.
-func (d *Dirs) pause(ctx context.Context, duration time.Duration) bool {
-	timer := d.o.Clock.NewTimer(duration)
+func (env *environment) pause(ctx context.Context, duration time.Duration) bool {
+	timer := env.o.Clock.NewTimer(duration)
 	defer timer.Stop()
 	select {
 	case <-timer.C():
@@ -170,7 +170,7 @@ func signal(c chan struct{}) {
 func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
 	errs := []error{d.retryRemovals()}
 	d.createPendingDirs(context.Background(), func() {})
-	d.savePurged()
+	d.Retained.savePurged()
 	for _, dir := range d.dirs {
 		errs = append(errs, d.closeDirectory(dir, epoch))
 	}

@@ -34,7 +34,7 @@ func mustStray(t *testing.T, d *Dirs, p kafka.TopicPartition) []byte {
 
 func onlyStray(t *testing.T, d *Dirs) storage.SetAside {
 	t.Helper()
-	all := d.InspectStrays()
+	all := d.Strays.Inspect()
 	if len(all) != 1 {
 		t.Fatalf("got strays %+v, want one", all)
 	}
@@ -52,21 +52,21 @@ func TestStrayIsListedAfterARestartUntilItIsRemoved(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	written := mustStray(t, d, part("t", 0))
 	id := onlyStray(t, d).ID
-	mustSucceed(t, d.MarkStrayUnique(id))
+	mustSucceed(t, d.Strays.MarkUnique(id))
 	d = reopen(t, d)
 	a := onlyStray(t, d)
 	want := deletion.Stray{Reason: deletion.StrayUnassigned, Readable: true, LastEpoch: 3, HighestEpoch: 3, Unique: true}
 	if a.ID != id || a.TopicID != topicA || a.StartOffset != 10 || a.EndOffset != 100 || a.HighWatermark != 90 || a.Stray.Stray != want {
 		t.Errorf("got %+v with %+v", a, a.Stray)
 	}
-	if got, err := d.ReadStray(a, 5, 1<<20); err != nil || !bytes.Equal(got, written[5:]) || a.Bytes != int64(len(written)) {
+	if got, err := d.Strays.Read(a, 5, 1<<20); err != nil || !bytes.Equal(got, written[5:]) || a.Bytes != int64(len(written)) {
 		t.Errorf("read %d of %d bytes, want %d: %v", len(got), a.Bytes, len(written)-5, err)
 	}
-	mustSucceed(t, d.RemoveStrays(id))
-	if err := d.RemoveStrays(id); !errors.Is(err, ErrNoStray) {
+	mustSucceed(t, d.Strays.Remove(id))
+	if err := d.Strays.Remove(id); !errors.Is(err, ErrNoStray) {
 		t.Errorf("second removal: got %v, want ErrNoStray", err)
 	}
-	d.runPendingDeletes()
+	d.deleter.deleteDue()
 	if names := storagetest.ListAll(t, mem, "/a"); storagetest.CountSuffix(names, "-stray")+storagetest.CountSuffix(names, "-delete") != 0 {
 		t.Errorf("the log directory still has %v", names)
 	}
@@ -77,7 +77,7 @@ func TestCorruptStrayIsNeitherTrustedNorTruncated(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	written := mustStray(t, d, part("t", 0))
 	lastBatch := int64(len(written) / 100 * 99)
-	storagetest.Overwrite(t, mem, d.Strays()[0].Path+"/00000000000000000000.log", lastBatch+8, 0xff, 0xff, 0xff, 0xff)
+	storagetest.Overwrite(t, mem, d.Strays.List()[0].Path+"/00000000000000000000.log", lastBatch+8, 0xff, 0xff, 0xff, 0xff)
 	if a := onlyStray(t, d); a.Stray.Readable || a.EndOffset != 99 || a.Bytes != int64(len(written)) {
 		t.Errorf("got %+v with %+v", a, a.Stray)
 	}
@@ -90,23 +90,23 @@ func TestOnlyAPreparedStrayIsAdopted(t *testing.T) {
 	if was, err := d.Restore(part("t", 0), topicA); was || err != nil {
 		t.Fatalf("a stray became current without an adoption: %t, %v", was, err)
 	}
-	mustSucceed(t, d.PrepareAdoption(id))
+	mustSucceed(t, d.Strays.PrepareAdoption(id))
 	d = reopen(t, d)
 	if was, err := d.Restore(part("other", 0), topicA); !was || err != nil {
 		t.Fatal(was, err)
 	}
-	if l := mustGet(t, d, part("other", 0)); l.LogStart() != 10 || l.LogEnd() != 100 || l.HighWatermark() != 90 || len(d.Strays()) != 0 {
-		t.Errorf("got offsets %d to %d, high watermark %d and strays %v", l.LogStart(), l.LogEnd(), l.HighWatermark(), d.Strays())
+	if l := mustGet(t, d, part("other", 0)); l.LogStart() != 10 || l.LogEnd() != 100 || l.HighWatermark() != 90 || len(d.Strays.List()) != 0 {
+		t.Errorf("got offsets %d to %d, high watermark %d and strays %v", l.LogStart(), l.LogEnd(), l.HighWatermark(), d.Strays.List())
 	}
 }
 
 func TestStrayOfADeletedTopicCanBeRestored(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	mustStray(t, d, part("t", 0))
-	mustSucceed(t, d.RetainStrays(1<<40, map[string]RetainedLog{onlyStray(t, d).ID: {Topic: "t", TopicID: topicA, Partitions: 1}}))
+	mustSucceed(t, d.Strays.Retain(1<<40, map[string]RetainedLog{onlyStray(t, d).ID: {Topic: "t", TopicID: topicA, Partitions: 1}}))
 	d = reopen(t, d)
-	if was, err := d.Restore(part("t", 0), topicA); !was || err != nil || len(d.Strays()) != 0 {
-		t.Fatal(was, err, d.Strays())
+	if was, err := d.Restore(part("t", 0), topicA); !was || err != nil || len(d.Strays.List()) != 0 {
+		t.Fatal(was, err, d.Strays.List())
 	}
 	if l := mustGet(t, d, part("t", 0)); l.LogStart() != 10 || l.LogEnd() != 100 {
 		t.Errorf("got offsets %d to %d, want 10 to 100", l.LogStart(), l.LogEnd())
@@ -121,12 +121,12 @@ func TestDoubtfulDirectoriesBecomeStraysAtStartup(t *testing.T) {
 	}
 	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+sidecar.RetainedLog.Name, []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 	d := reopen(t, mustOpenDirs(t, o))
-	all := d.InspectStrays()
+	all := d.Strays.Inspect()
 	if len(all) != 3 || all[0].Stray.Reason != deletion.StrayFuture || all[1].Topic != "r" || all[2].Stray.Reason != deletion.StrayUnknown {
 		t.Fatalf("got strays %+v", all)
 	}
 	mustSucceed(t, mem.RemoveAll("/a/s-0.04-stray"))
-	if all = d.InspectStrays(); len(all) != 2 {
+	if all = d.Strays.Inspect(); len(all) != 2 {
 		t.Errorf("a directory that an operator has removed is still listed: %+v", all)
 	}
 }
@@ -139,23 +139,23 @@ func TestHoldOutlastsWindowAndRestart(t *testing.T) {
 		d := mustOpenDirs(t, o)
 		appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
 		mustSucceed(t, d.DeleteAndRetain(1000, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
-		d.maintainRetained()
-		if d.Hold(topicA); d.RetainedLogs()[0].Synced {
+		d.Retained.maintain()
+		if d.Retained.Hold(topicA); d.Retained.List()[0].Synced {
 			t.Error("the log is listed as synced before its hold is durable")
 		}
-		d.maintainRetained()
+		d.Retained.maintain()
 		mustSucceed(t, d.Close(1), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 		d = mustOpenDirs(t, o)
 		for _, needed := range []bool{true, false} {
 			time.Sleep(2 * time.Hour)
-			d.maintainRetained()
-			asOfMs, found := d.EndedHolds()
+			d.Retained.maintain()
+			asOfMs, found := d.Retained.EndedHolds()
 			if !found {
 				t.Fatal("the log was removed without confirmed metadata")
 			}
-			d.ReleaseHolds(asOfMs, func(kafka.TopicID, kafka.PartitionID) bool { return needed })
+			d.Retained.ReleaseHolds(asOfMs, func(kafka.TopicID, kafka.PartitionID) bool { return needed })
 		}
-		if d.maintainRetained(); d.RetainedBytes() != 0 {
+		if d.Retained.maintain(); d.Retained.Bytes() != 0 {
 			t.Error("the log did not expire after its release")
 		}
 	})
@@ -163,12 +163,12 @@ func TestHoldOutlastsWindowAndRestart(t *testing.T) {
 
 func TestPurgesSurviveARestart(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
-	d.Purge(PurgedTopic{topicA, 10})
-	if d = reopen(t, d); len(d.PurgedTopics()) != 1 {
-		t.Errorf("got purged topics %v", d.PurgedTopics())
+	d.Retained.Purge(PurgedTopic{topicA, 10})
+	if d = reopen(t, d); len(d.Retained.Purges()) != 1 {
+		t.Errorf("got purged topics %v", d.Retained.Purges())
 	}
-	d.ForgetPurges(func(PurgedTopic) bool { return true })
-	if d = reopen(t, d); len(d.PurgedTopics()) != 0 {
+	d.Retained.ForgetPurges(func(PurgedTopic) bool { return true })
+	if d = reopen(t, d); len(d.Retained.Purges()) != 0 {
 		t.Errorf("a topic that exists again is still purged")
 	}
 }
@@ -177,17 +177,17 @@ func TestOutdatedPurgeSparesALaterDeletion(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
 	outdated := PurgedTopic{topicA, 10}
-	d.Purge(outdated)
+	d.Retained.Purge(outdated)
 	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, MetadataOffset: 11}))
 	d = reopen(t, d)
-	if d.LearnPurge(outdated); len(d.RetainedLogs()) != 1 {
+	if d.Retained.LearnPurge(outdated); len(d.Retained.List()) != 1 {
 		t.Fatal("the purge of an earlier deletion removed the log")
 	}
-	if d.LearnPurge(PurgedTopic{topicA, 12}); len(d.RetainedLogs()) != 0 {
+	if d.Retained.LearnPurge(PurgedTopic{topicA, 12}); len(d.Retained.List()) != 0 {
 		t.Error("the purge of this deletion did not remove the log")
 	}
-	if d.LearnPurge(outdated); d.PurgedTopics()[0].MetadataOffset != 12 {
-		t.Errorf("an outdated purge replaced a later one: %v", d.PurgedTopics())
+	if d.Retained.LearnPurge(outdated); d.Retained.Purges()[0].MetadataOffset != 12 {
+		t.Errorf("an outdated purge replaced a later one: %v", d.Retained.Purges())
 	}
 }
 
@@ -228,7 +228,7 @@ func TestRemoveDeletedLogsWhatItSkips(t *testing.T) {
 func TestStrayPrefixIsMeasured(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	written := mustStray(t, d, part("t", 0))
-	p, err := d.MeasureStrayPrefix(onlyStray(t, d), 60)
+	p, err := d.Strays.MeasurePrefix(onlyStray(t, d), 60)
 	if want := int64(len(written) / 100 * 40); err != nil || p.LaterBytes != want || p.WrittenMs <= 0 {
 		t.Errorf("got %+v and %v, want %d later bytes and a time", p, err, want)
 	}

@@ -82,24 +82,24 @@ func (dir *directory) needsEviction() bool {
 }
 
 // evictCopied selects local segments that are in remote storage for deletion, regardless of local retention, on the disks that are nearly full.
-func (d *Dirs) evictCopied() {
+func (r *Retention) evictCopied() {
 	seen := map[*diskspace.Disk]bool{}
-	for _, dir := range d.dirs {
+	for _, dir := range r.dirs {
 		if dir.offline() == nil && dir.needsEviction() && !seen[dir.disk] {
 			seen[dir.disk] = true
-			d.evictCopiedFrom(dir.disk)
+			r.evictCopiedFrom(dir.disk)
 		}
 	}
 }
 
 // evictCopiedFrom selects the copied segments of all logs on a disk, oldest first, until they would free enough space.
-func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
+func (r *Retention) evictCopiedFrom(disk *diskspace.Disk) {
 	type candidate struct {
 		storage.CopiedSegment
 		log *storage.Log
 	}
 	var all []candidate
-	for _, e := range d.list(func(e *logEntry) bool {
+	for _, e := range r.logs.list(func(e *logEntry) bool {
 		l := e.log.Load()
 		return e.parent.disk == disk && l != nil && !l.Tiering().IsLocal()
 	}) {
@@ -124,25 +124,23 @@ func (d *Dirs) evictCopiedFrom(disk *diskspace.Disk) {
 
 // DeleteVerified deletes the selected segments of a log whose remote copies the caller has just verified (see storage.Tiering). On a disk that
 // is nearly full, it ignores file.delete.delay.ms.
-func (d *Dirs) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
-	d.mu.Lock()
-	e := d.partitions[p]
-	d.mu.Unlock()
+func (r *Retention) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verified kafka.EpochOffset) {
+	e := r.logs.entry(p)
 	if e == nil || e.log.Load() != l {
 		return // The log has been moved or removed.
 	}
 	full := e.parent.needsEviction()
-	paths, err := l.Tiering().DeleteVerified(verified, d.wallMs(), full)
+	paths, err := l.Tiering().DeleteVerified(verified, r.wallMs(), full)
 	if len(paths) == 0 || err != nil && l.Err() != nil {
 		return // logFailed handles an error.
 	}
 	periodic.LocalRetention.Done()
-	d.o.Logger.Info("deleted local copies of remote segments", "partition", p.String(), "local_start", int64(l.LocalStart()), "disk_full", full)
+	r.o.Logger.Info("deleted local copies of remote segments", "partition", p.String(), "local_start", int64(l.LocalStart()), "disk_full", full)
 	if !full {
-		d.scheduleFileDeletes(e.parent, paths, l.Config().FileDeleteDelayMs)
+		r.deleter.addFiles(e.parent, paths, l.Config().FileDeleteDelayMs)
 		return
 	}
-	d.scheduleFileDeletes(e.parent, paths, 0)
-	d.runPendingDeletes()
+	r.deleter.addFiles(e.parent, paths, 0)
+	r.deleter.deleteDue()
 	e.parent.disk.Refresh()
 }

@@ -91,9 +91,9 @@ func TestMoveRetainsTieredLogStart(t *testing.T) {
 	d := mustOpenDirs(t, o)
 	createTail(t, d, p)
 	disk.Images = nil
-	mustSucceed(t, d.BeginMove(p, dirB))
+	mustSucceed(t, d.Moves.Begin(p, dirB))
 	fill(t, d, p)
-	moved, err := d.FinishMove(p)
+	moved, err := d.Moves.Finish(p)
 	mustSucceed(t, err)
 	wantTail(t, moved)
 	if moved.LocalStart() != 4 || moved.Tiering().CopiedEnd() != 8 {
@@ -124,7 +124,7 @@ func TestRestoreRetainsTieredLogStart(t *testing.T) {
 	if restored, err := d.Restore(p, topicA); !restored || err != nil {
 		t.Fatal(restored, err)
 	}
-	d.applyRetention(t.Context())
+	d.Retention.apply(t.Context())
 	wantTail(t, mustGet(t, d, p))
 	mustSucceed(t, d.Close(1))
 }
@@ -177,9 +177,9 @@ func TestUntieredTopicIsReported(t *testing.T) {
 			t.Error("a log whose topic may not exist is reported")
 		}
 		_, err := d.Create(p, topicA, defaultConfig(), dirA)
-		mustSucceed(t, err, d.BeginMove(p, dirB))
+		mustSucceed(t, err, d.Moves.Begin(p, dirB))
 		fill(t, d, p)
-		l, err := d.FinishMove(p)
+		l, err := d.Moves.Finish(p)
 		mustSucceed(t, err)
 		if got := d.TieringProblems(); len(got) != 1 || got[0].Kind != problem.RemoteTopicNotTiered {
 			t.Errorf("got problems %+v", got)
@@ -213,10 +213,10 @@ func TestFullDiskEvictsCopiedSegments(t *testing.T) {
 		space.free.Store(c.free)
 		disk.Refresh()
 		before := l.LocalStart()
-		if d.evictCopied(); l.LocalStart() != before {
+		if d.Retention.evictCopied(); l.LocalStart() != before {
 			t.Fatal("a segment was deleted before its copy was verified")
 		}
-		d.DeleteVerified(part("t", 0), l, kafka.EpochOffset{Epoch: 1, Offset: 8})
+		d.Retention.DeleteVerified(part("t", 0), l, kafka.EpochOffset{Epoch: 1, Offset: 8})
 		wantTail(t, l)
 		if files := storagetest.CountSuffix(storagetest.ListAll(t, mem, l.Dir()), ".log.deleted"); l.LocalStart() != c.localStart || files > 0 {
 			t.Fatalf("%d bytes free: got local start %d and %d undeleted files, want %d and none", c.free, l.LocalStart(), files, c.localStart)

@@ -103,7 +103,7 @@ func checkSignatures(t *testing.T, o Options, name string) (restored int) {
 	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
 	offline := TopicIDsIn(o.FS, "/a")
 	d := mustOpenDirs(t, o)
-	for _, k := range d.RetainedLogs() {
+	for _, k := range d.Retained.List() {
 		if _, err := d.Restore(part("restored", int(k.TopicID[0])), k.TopicID); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -192,8 +192,8 @@ func TestRecordsKeepTheirTopicIDAfterACrash(t *testing.T) {
 	mustSucceed(t, err)
 
 	appendSigned(t, d, p2, signedTopic(4))
-	mustSucceed(t, d.BeginMove(p2, d.dirs[1].ID))
-	_, err = d.FinishMove(p2)
+	mustSucceed(t, d.Moves.Begin(p2, d.dirs[1].ID))
+	_, err = d.Moves.Finish(p2)
 	mustSucceed(t, err, d.Delete(p2))
 	appendSigned(t, d, p2, signedTopic(5))
 

@@ -19,5 +19,5 @@ func (d *Dirs) Tune(t Tuning) {
 			}
 		}
 	}
-	signal(d.tuned)
+	signal(d.Cleaner.tuned)
 }

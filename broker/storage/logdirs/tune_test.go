@@ -37,7 +37,7 @@ func TestChangedSettingsReachOpenLogs(t *testing.T) {
 			time.Sleep(time.Minute)
 			synctest.Wait()
 		}
-		cleaned := func() kafka.Offset { return d.cleaned(d.partitions[part("t", 0)]) }
+		cleaned := func() kafka.Offset { return d.Cleaner.cleaned(d.partitions[part("t", 0)]) }
 		roll()
 		if at := cleaned(); at != kafka.NoOffset {
 			t.Fatalf("compacted up to %d with no cleaner threads", at)

@@ -26,50 +26,56 @@ type uncleanable struct {
 }
 
 // markUncleanable records that the compaction of a log failed. It logs the error unless it is the same as the previous one.
-func (d *Dirs) markUncleanable(l *storage.Log, bytes int64, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	u := d.cleaner.failed[l]
+func (c *Cleaner) markUncleanable(l *storage.Log, bytes int64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.failed[l]
 	if u == nil {
 		u = new(uncleanable)
-		d.cleaner.failed[l] = u
+		c.failed[l] = u
 	}
 	u.failures++
 	pause := backoff.Schedule{Initial: aging.Scale(minUncleanableBackoff), Max: aging.Scale(maxUncleanableBackoff)}.Delay(u.failures)
-	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, d.o.Clock.Now().Add(pause)
+	u.files, u.bytes, u.again = l.InactiveSegments(), bytes, c.o.Clock.Now().Add(pause)
 	if cause := err.Error(); cause != u.cause {
 		u.cause = cause
-		d.o.Logger.Error("cannot compact log, will retry periodically and when its segments change",
+		c.o.Logger.Error("cannot compact log, will retry periodically and when its segments change",
 			"partition", l.Partition().String(), "error", err)
 	}
 }
 
 // inBackoff reports whether the compaction of a log has failed and must not be retried yet. bytes is the log's current number of dirty bytes.
-func (d *Dirs) inBackoff(l *storage.Log, bytes int64) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	u := d.cleaner.failed[l]
+func (c *Cleaner) inBackoff(l *storage.Log, bytes int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	u := c.failed[l]
 	if u == nil {
 		return false
 	}
 	u.bytes = bytes
 	if !l.InactiveSegments().Extends(u.files) {
-		delete(d.cleaner.failed, l)
+		delete(c.failed, l)
 		return false
 	}
-	return d.o.Clock.Now().Before(u.again)
+	return c.o.Clock.Now().Before(u.again)
 }
 
-// countUncleanable returns the number of uncleanable logs and their dirty bytes. It drops logs that were removed or no longer use compaction. d.mu
+// countUncleanable returns the number of uncleanable logs and their dirty bytes. It drops logs that were removed or no longer use compaction. c.mu
 // must be held.
-func (d *Dirs) countUncleanable() (logs int, bytes int64) {
-	for l, u := range d.cleaner.failed {
-		if h := d.partitions[l.Partition()]; h == nil || h.log.Load() != l || !l.Config().Compact {
-			delete(d.cleaner.failed, l)
+func (c *Cleaner) countUncleanable() (logs int, bytes int64) {
+	for l, u := range c.failed {
+		if c.logs.entryOfLog(l) == nil || !l.Config().Compact {
+			delete(c.failed, l)
 			continue
 		}
 		logs++
 		bytes += u.bytes
 	}
 	return logs, bytes
+}
+
+func (c *Cleaner) forgetUncleanable(l *storage.Log) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.failed, l)
 }

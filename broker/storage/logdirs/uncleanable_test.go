@@ -76,14 +76,14 @@ func TestUncleanable(t *testing.T) {
 				stop := runDirs(d)
 				time.Sleep(10 * time.Minute)
 				synctest.Wait()
-				if s := d.CleanerStats(); s.Uncleanable != 1 || s.UncleanableBytes != int64(len(whole)) {
+				if s := d.Cleaner.Stats(); s.Uncleanable != 1 || s.UncleanableBytes != int64(len(whole)) {
 					t.Errorf("unexpected stats with a corrupt segment of %d bytes: %+v", len(whole), s)
 				}
 				c.repair(t, l, func() { storagetest.Overwrite(t, mem, where.File, 0, whole...) })
 				l.SetHighWatermark(l.LogEnd())
 				time.Sleep(c.within)
 				synctest.Wait()
-				if s := d.CleanerStats(); s.Uncleanable != 0 || s.UncleanableBytes != 0 {
+				if s := d.Cleaner.Stats(); s.Uncleanable != 0 || s.UncleanableBytes != 0 {
 					t.Errorf("unexpected stats after the repair: %+v", s)
 				}
 				if got := keyedOffsets(t, l); len(got) != 1 || got[0] != c.last {

@@ -47,9 +47,7 @@ func (dir *directory) recallCorruptWAL(names []string) {
 // flushNamed flushes the open log in a partition directory, and reports whether it succeeded.
 func (d *Dirs) flushNamed(dir *directory, name string) bool {
 	p, _ := PartitionOf(name)
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil || e.parent != dir {
 		return false
 	}

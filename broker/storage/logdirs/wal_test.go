@@ -130,7 +130,7 @@ func TestFailedFsyncIsNeverRetried(t *testing.T) {
 		"log of a deleted topic": func(f *flushingDir) {
 			mustSucceed(f.t, f.DeleteAndRetain(60_000, RetainedLog{Topic: flushed.Topic, TopicID: topicA}))
 			f.failFsync(".log", nothing)
-			f.syncRetained(f.retained[retainedID{topicA, 0}], f.nowMs())
+			f.Retained.sync(f.Retained.byID[retainedID{topicA, 0}], f.nowMs())
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -183,7 +183,7 @@ func TestReplayDoesNotOverwriteTheSuccessorOfAnUnreleasedLog(t *testing.T) {
 		want := append(f.commit(1, 10), f.commit(1, 10)...)
 		beginRepairCopy(t, f.Dirs, flushed, storagetest.Records(2, 100, testNow))
 		f.failReleases()
-		if _, err := f.FinishMove(flushed); !errors.Is(err, syscall.EMFILE) {
+		if _, err := f.Moves.Finish(flushed); !errors.Is(err, syscall.EMFILE) {
 			t.Fatalf("got %v, want EMFILE", err)
 		}
 		f.wantAfterPowerLoss(want)
