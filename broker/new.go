@@ -111,7 +111,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		discovery.RejectEpochs(b.fetcher.Rejects)
 	}
 	b.scheduler = b.newScheduler()
-	owner := new(logOwner)
+	owner := &logOwner{b: b}
 	if err := b.openDirs(owner); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 	b.openServices()
 	b.strays = b.newStrayCollector()
 	b.tuneTiering(b.layers.Load().Running())
-	owner.replicas, owner.failed = b.replicas, b.directoryFailed
+	owner.Partitions = b.replicas
 	if err := b.bind(ctx); err != nil {
 		return err
 	}

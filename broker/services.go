@@ -19,6 +19,7 @@ import (
 	sharecoord "kvorum/broker/coordinator/share"
 	"kvorum/broker/coordinator/statelog"
 	"kvorum/broker/coordinator/txn"
+	"kvorum/broker/deletion"
 	"kvorum/broker/handler"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/mirroring"
@@ -83,13 +84,19 @@ type services struct {
 	layers atomic.Pointer[config.Layers]
 }
 
-// logOwner supplies topic log configs to the log directories and receives their failures. It breaks the one circular dependency in a broker: the
-// replicas store their logs in the directories, so the directories must be created first, but both callbacks need the replicas. The callbacks are not
-// used before Run, because logs are opened only when they appear in an image.
+// logOwner implements logdirs.Metadata and logdirs.Events. It breaks the one circular dependency in a broker: the replicas store their logs in the
+// directories, so the directories must be created first, but their callbacks need the replicas. The callbacks are not used before Run, because logs are
+// opened only when they appear in an image.
 type logOwner struct {
-	replicas *replica.Partitions
-	failed   func(kafka.DirectoryID, error)
+	*replica.Partitions
+	b *Broker
 }
+
+func (o *logOwner) ConfigCurrent() bool { return !o.ConfirmedAt().IsZero() }
+func (o *logOwner) Confirm(ctx context.Context) (deletion.Confirmation, error) {
+	return o.b.confirmMetadata(ctx)
+}
+func (o *logOwner) Failed(id kafka.DirectoryID, _ error) { o.b.directoryFailed(id) }
 
 // openServices creates the components that depend on the log directories. Nothing runs and no partition is hosted before the first image.
 func (b *Broker) openServices() {
@@ -211,24 +218,14 @@ func (b *Broker) openDirs(owner *logOwner) error {
 	first := tuning(b.layers.Load().Running())
 	b.dirs, err = logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: directories, Disks: b.disks, OpenFiles: maxOpenFiles(),
-		Config: func(topic string) storage.LogConfig { return owner.replicas.TopicConfig(topic) },
-		ProducerReset: func(t kafka.TopicID, p kafka.PartitionID) kafka.ProducerReset {
-			return owner.replicas.ProducerReset(t, p)
-		},
-		EverMirrored:    func(t kafka.TopicID, p kafka.PartitionID) bool { return owner.replicas.EverMirrored(t, p) },
-		AwaitConfig:     func(ctx context.Context) { owner.replicas.AwaitPublished(ctx) },
-		ConfigCurrent:   func() bool { return !owner.replicas.ConfirmedAt().IsZero() },
-		Confirm:         b.confirmMetadata,
+		Config:   func(topic string) storage.LogConfig { return owner.TopicConfig(topic) },
+		Metadata: owner, Events: owner, Lost: incarnations{b}.Lost,
 		RecoveryThreads: first.RecoveryThreads, ProducerExpirationMs: first.ProducerExpirationMs, Times: times, Cleaner: first.Cleaner,
 		RetainedFreePercent: node.Broker.RestoreFreePercent,
 		Clock:               clock.System, Random: rand.Reader, Logger: b.logger.With("component", "storage"),
 		Pace: func(ctx context.Context, bytes int) error {
 			return b.scheduler.Wait(ctx, backgroundcore.Compaction, bytes)
 		},
-		Failed:   func(id kafka.DirectoryID, cause error) { owner.failed(id, cause) },
-		Reopened: func(l *storage.Log) { owner.replicas.Reopened(l) },
-		Lost:     incarnations{b}.Lost,
-		Vanished: func(p kafka.TopicPartition) { owner.replicas.Vanished(p) },
 	})
 	return err
 }
@@ -238,7 +235,7 @@ var errNoDirectory = errors.New("all log directories have failed")
 
 // directoryFailed takes the partitions of a failed directory offline and notifies the active controller, which elects new leaders. As in Apache
 // Kafka, the broker stops if no directory is left.
-func (b *Broker) directoryFailed(id kafka.DirectoryID, _ error) {
+func (b *Broker) directoryFailed(id kafka.DirectoryID) {
 	if !id.IsZero() { // a zero ID could not be read, so no component refers to the directory
 		b.replicas.DirectoryFailed(id)
 		b.incarnationFiles.DropDirectory(id)

@@ -67,5 +67,5 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 // compactionOf returns how far a local log has been compacted. A log purges only what it has compacted in an earlier round.
 func (r *Repairer) compactionOf(l *storage.Log) core.Compaction {
 	purged := l.Deletions().Note().Purge.End
-	return core.Compaction{Known: true, Cleaned: max(r.cfg.Dirs.Cleaner.Cleaned(l), purged), Purged: purged}
+	return core.Compaction{Known: true, Cleaned: max(r.cfg.Dirs.Cleaner.Checkpoint(l.Partition()), purged), Purged: purged}
 }

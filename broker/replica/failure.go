@@ -24,7 +24,7 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 }
 
 // DirectoryFailed permanently takes the partitions of a log directory offline. New and waiting requests fail with KAFKA_STORAGE_ERROR. It implements
-// logdirs.Options.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
+// logdirs.Events.Failed. The controllers move the leaderships away when the broker's heartbeat reports the directory.
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
 		if where, ok := ps.dirs.DirectoryOf(p.name); ok && where == dir {
@@ -51,7 +51,7 @@ func (p *Partition) CheckOnline() error {
 	return errcode.New(errcode.KafkaStorageError, "the log of partition %s is offline", p.name)
 }
 
-// Reopened replaces the log of a partition that was offline because its disk was full. It implements logdirs.Options.Reopened. A leader continues
+// Reopened replaces the log of a partition that was offline because its disk was full. It implements logdirs.Events.Reopened. A leader continues
 // from the log end offset on disk in a new leader generation, so requests that wait for records that were never written fail. A partition whose log
 // could not be opened before takes the role that the image assigns.
 func (ps *Partitions) Reopened(l *storage.Log) {

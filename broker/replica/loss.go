@@ -130,7 +130,7 @@ func (p *Partition) missing(loss *storage.Loss) {
 	}
 }
 
-// Vanished takes a replica offline whose directory was removed while the broker was running (logdirs.Options.Vanished).
+// Vanished takes a replica offline whose directory was removed while the broker was running (logdirs.Events.Vanished).
 func (ps *Partitions) Vanished(tp kafka.TopicPartition) {
 	if p := ps.getOpen(tp); p != nil {
 		p.mu.Lock()

@@ -9,12 +9,12 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// ProducerReset implements logdirs.Options.ProducerReset. Publish stores an image before any replica enters one of its leader epochs.
+// ProducerReset implements logdirs.Metadata.ProducerReset. Publish stores an image before any replica enters one of its leader epochs.
 func (ps *Partitions) ProducerReset(topic kafka.TopicID, id kafka.PartitionID) kafka.ProducerReset {
 	return mirrorstate.ResetOf(ps.image.Load(), topic, id)
 }
 
-// EverMirrored implements logdirs.Options.EverMirrored.
+// EverMirrored implements logdirs.Metadata.EverMirrored.
 func (ps *Partitions) EverMirrored(topic kafka.TopicID, id kafka.PartitionID) bool {
 	return mirrorstate.EverMirrored(ps.image.Load(), topic, id)
 }

@@ -82,7 +82,7 @@ func (p *Partition) openFailed(err error) {
 	p.gone = errcode.KafkaStorageError.Err()
 }
 
-// AwaitPublished blocks until the first image has been published or ctx is done (logdirs.Options.AwaitConfig).
+// AwaitPublished blocks until the first image has been published or ctx is done (logdirs.Metadata).
 func (ps *Partitions) AwaitPublished(ctx context.Context) {
 	select {
 	case <-ps.published:

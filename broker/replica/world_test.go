@@ -103,13 +103,20 @@ func (w *world) start(static map[string]string) {
 		FS: w.fs, Directories: directories, Disks: w.disks, OpenFiles: openFiles,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
 		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
-		Clock: clock.System, Random: rand.Reader, Reopened: func(l *storage.Log) { w.ps.Reopened(l) }, Lost: w.lost,
+		Clock: clock.System, Random: rand.Reader, Events: reopenOnly{w}, Lost: w.lost,
 	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.dirs, w.ps = c.Dirs, New(c)
 }
+
+// reopenOnly passes reopened logs to the current replicas. The tests deliver the other events themselves.
+type reopenOnly struct{ w *world }
+
+func (e reopenOnly) Reopened(l *storage.Log)       { e.w.ps.Reopened(l) }
+func (reopenOnly) Failed(kafka.DirectoryID, error) {}
+func (reopenOnly) Vanished(kafka.TopicPartition)   {}
 
 // restart shuts down cleanly, starts again, and publishes next.
 func (w *world) restart(next *image.Image) {

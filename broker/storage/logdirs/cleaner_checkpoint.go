@@ -12,16 +12,7 @@ import (
 
 // Checkpoint returns the offset up to which this broker has compacted a partition, or NoOffset. It outlasts a change of the cleanup policy.
 func (c *Cleaner) Checkpoint(p kafka.TopicPartition) kafka.Offset {
-	e := c.logs.entry(p)
-	if e == nil {
-		return kafka.NoOffset
-	}
-	return c.cleaned(e)
-}
-
-// Cleaned returns the offset up to which a log has been compacted, or NoOffset.
-func (c *Cleaner) Cleaned(l *storage.Log) kafka.Offset {
-	if e := c.logs.entryOfLog(l); e != nil {
+	if e := c.logs.entry(p); e != nil {
 		return c.cleaned(e)
 	}
 	return kafka.NoOffset
@@ -70,9 +61,14 @@ func (c *Cleaner) setCleaned(e *logEntry, at kafka.Offset) error {
 		}
 	}
 	c.mu.Unlock()
-	err := c.logs.writeOffsets(e.parent, checkpoint.Cleaner, c.cleanedIn(e.parent), true)
+	return c.save(e.parent)
+}
+
+// save writes the checkpoint of a directory. dir.writing must be held.
+func (c *Cleaner) save(dir *directory) error {
+	err := c.logs.writeOffsets(dir, checkpoint.Cleaner, c.cleanedIn(dir), true)
 	if err != nil {
-		c.diskError(e.parent, err)
+		c.diskError(dir, err)
 	}
 	return err
 }
@@ -95,10 +91,7 @@ func (c *Cleaner) dropCleaned(e *logEntry) {
 	_, had := offsets[e.partition]
 	delete(offsets, e.partition)
 	c.mu.Unlock()
-	if !had {
-		return
-	}
-	if err := c.logs.writeOffsets(e.parent, checkpoint.Cleaner, c.cleanedIn(e.parent), true); err != nil {
-		c.diskError(e.parent, err)
+	if had {
+		_ = c.save(e.parent) // diskError has handled a failure.
 	}
 }

@@ -71,9 +71,7 @@ func (e *logEntry) checkpointed() bool {
 // syncRenamed fsyncs the log directories and removes the renamed logs from their checkpoints and inventories.
 func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
 	for parent, logs := range renamed {
-		if err := parent.sync(); err != nil {
-			err = fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err)
-			d.diskError(parent, err)
+		if err := d.syncAfterRename(parent); err != nil {
 			errs = append(errs, err)
 			continue
 		}
@@ -84,6 +82,26 @@ func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
 		}
 	}
 	return errs
+}
+
+// syncAfterRename fsyncs a log directory and handles a failure.
+func (env *environment) syncAfterRename(parent *directory) error {
+	err := parent.sync()
+	if err != nil {
+		err = fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err)
+		env.diskError(parent, err)
+	}
+	return err
+}
+
+// renameIn renames a directory within a log directory, without an fsync, and handles a failure.
+func (env *environment) renameIn(parent *directory, from, to string) error {
+	err := env.o.FS.Rename(env.o.FS.PathJoin(parent.Path, from), env.o.FS.PathJoin(parent.Path, to))
+	if err != nil {
+		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
+		env.diskError(parent, err)
+	}
+	return err
 }
 
 // detach removes the entry of a partition from the inventory and from d.partitions, and returns it.
@@ -155,9 +173,7 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	if kind == stray {
 		described = d.Strays.writeDescription(e, name)
 	}
-	if err := fs.Rename(fs.PathJoin(parent.Path, e.name), fs.PathJoin(parent.Path, name)); err != nil {
-		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
-		d.diskError(parent, err)
+	if err := d.renameIn(parent, e.name, name); err != nil {
 		return err
 	}
 	e.name = name

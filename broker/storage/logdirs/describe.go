@@ -130,3 +130,24 @@ func (d *Dirs) DirectoryAt(path string) (kafka.DirectoryID, error) {
 	}
 	return kafka.DirectoryUnassigned, errcode.New(errcode.LogDirNotFound, "log directory %q not found in this broker's log.dirs", path)
 }
+
+// StartupState describes the state of a log directory at startup.
+type StartupState struct {
+	Directory
+	// Clean is true if the directory was shut down cleanly. Epoch is the broker epoch of that shutdown.
+	Clean bool
+	Epoch kafka.BrokerEpoch
+}
+
+// StartupStates returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
+func (d *Dirs) StartupStates() []StartupState {
+	var marks []StartupState
+	for _, dir := range d.dirs {
+		m := StartupState{dir.Directory, dir.clean, dir.epoch}
+		if err := dir.failure.Load(); err != nil {
+			m.Err = *err
+		}
+		marks = append(marks, m)
+	}
+	return marks
+}

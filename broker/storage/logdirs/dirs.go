@@ -1,6 +1,7 @@
 package logdirs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,18 +41,8 @@ type Options struct {
 	OpenFiles int
 	// Config returns the effective config of a topic when one of its logs is opened. Log.SetConfig applies later changes. Config must not call Dirs.
 	Config func(topic string) storage.LogConfig
-	// ProducerReset implements storage.Owner.ProducerReset for each log. It may be nil.
-	ProducerReset func(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
-	// EverMirrored implements storage.Owner.EverMirrored for each log. It may be nil.
-	EverMirrored func(kafka.TopicID, kafka.PartitionID) bool
-	// AwaitConfig blocks until Config knows the topics or ctx ends. Run opens no log before that, because a log that
-	// Apache Kafka has tiered cannot always be recognized by its files. It may be nil.
-	AwaitConfig func(ctx context.Context)
-	// ConfigCurrent reports whether Config is known not to come from an old metadata image. If it is nil, Config is always trusted. Both functions may be
-	// called with the locks of a log held.
-	ConfigCurrent func() bool
-	// Confirm returns once the logs have the configs that were current when it was called. If it is nil, the configs and Clock are trusted.
-	Confirm func(context.Context) (deletion.Confirmation, error)
+	// Metadata may be nil, in which case Config and Clock are trusted.
+	Metadata Metadata
 	// RecoveryThreads is num.recovery.threads.per.data.dir, the number of logs per directory that are recovered concurrently.
 	//
 	// Tune can change RecoveryThreads, ProducerExpirationMs and Cleaner at run time.
@@ -68,17 +59,35 @@ type Options struct {
 	Random io.Reader // source of the IDs in the names of deleted and stray directories
 	Logger *slog.Logger
 
-	// Failed is called by Run once for each directory that goes offline because its disk failed. By then, all logs in the directory return
-	// KAFKA_STORAGE_ERROR. It may be nil.
-	Failed func(kafka.DirectoryID, error)
-	// Reopened is called by Run with the new Log when a log that went offline on a full disk has been reopened, or when a log that previously failed to
-	// open has been opened. It may be nil.
-	Reopened func(*storage.Log)
+	// Events may be nil if Lost is.
+	Events Events
 	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns,
 	// and must not call Dirs. If Lost is nil, losses are not detected.
 	Lost func(kafka.TopicPartition, storage.Loss)
-	// Vanished is called by Run when the directory of an open log no longer exists. It must be set if Lost is.
-	Vanished func(kafka.TopicPartition)
+}
+
+// Metadata is the broker's view of the cluster metadata.
+type Metadata interface {
+	// ProducerReset and EverMirrored implement the methods of storage.Owner for each log.
+	ProducerReset(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
+	EverMirrored(kafka.TopicID, kafka.PartitionID) bool
+	// AwaitPublished blocks until Options.Config knows the topics or ctx ends. Run opens no log before that, because a log that
+	// Apache Kafka has tiered cannot always be recognized by its files.
+	AwaitPublished(ctx context.Context)
+	// ConfigCurrent reports whether Options.Config is known not to come from an old metadata image. Both may be called with the locks of a log held.
+	ConfigCurrent() bool
+	// Confirm returns once the logs have the configs that were current when it was called.
+	Confirm(context.Context) (deletion.Confirmation, error)
+}
+
+// Events receives what Run finds. Run holds no lock during a call.
+type Events interface {
+	// Failed is called once for each directory that goes offline because its disk failed. By then, all logs in it return KAFKA_STORAGE_ERROR.
+	Failed(kafka.DirectoryID, error)
+	// Reopened is called with the new Log when a log that went offline on a full disk, or that previously failed to open, has been opened.
+	Reopened(*storage.Log)
+	// Vanished is called when the directory of an open log no longer exists.
+	Vanished(kafka.TopicPartition)
 }
 
 // Times contains the intervals of the background tasks of Dirs.
@@ -516,27 +525,6 @@ func (d *Dirs) Online() []kafka.DirectoryID {
 	return ids
 }
 
-// StartupState describes the state of a log directory at startup.
-type StartupState struct {
-	Directory
-	// Clean is true if the directory was shut down cleanly. Epoch is the broker epoch of that shutdown.
-	Clean bool
-	Epoch kafka.BrokerEpoch
-}
-
-// StartupStates returns the state of each log directory at startup, in the order of log.dirs. Err is set for directories that have failed since.
-func (d *Dirs) StartupStates() []StartupState {
-	var marks []StartupState
-	for _, dir := range d.dirs {
-		m := StartupState{dir.Directory, dir.clean, dir.epoch}
-		if err := dir.failure.Load(); err != nil {
-			m.Err = *err
-		}
-		marks = append(marks, m)
-	}
-	return marks
-}
-
 // list returns the current entries that match of, sorted by topic and partition so that background tasks run in a deterministic order.
 func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
 	d.mu.RLock()
@@ -597,10 +585,7 @@ func inOrder(all []*logEntry, of func(*logEntry) bool) []*logEntry {
 		all = slices.DeleteFunc(all, func(e *logEntry) bool { return !of(e) })
 	}
 	slices.SortFunc(all, func(a, b *logEntry) int {
-		if c := strings.Compare(a.partition.Topic, b.partition.Topic); c != 0 {
-			return c
-		}
-		return int(a.partition.Partition) - int(b.partition.Partition)
+		return cmp.Or(strings.Compare(a.partition.Topic, b.partition.Topic), cmp.Compare(a.partition.Partition, b.partition.Partition))
 	})
 	return all
 }

@@ -303,7 +303,7 @@ func TestOneDirectoryCannotBeRead(t *testing.T) {
 	failure := errors.New("disk failed")
 	o.Directories = append(o.Directories, Directory{Path: "/gone", ID: kafka.UUID{7}, Err: failure})
 	var reported []kafka.DirectoryID
-	o.Failed = func(id kafka.DirectoryID, err error) {
+	eventsOf(&o).failed = func(id kafka.DirectoryID, err error) {
 		if !errors.Is(err, failure) {
 			t.Errorf("Failed was called with unexpected error %v", err)
 		}

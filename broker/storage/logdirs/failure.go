@@ -96,8 +96,8 @@ func (d *Dirs) handleFailure(dir *directory) {
 			d.Moves.detach(e.partition)
 		}
 	}
-	if d.o.Failed != nil {
-		d.o.Failed(dir.ID, cause)
+	if d.o.Events != nil {
+		d.o.Events.Failed(dir.ID, cause)
 	}
 }
 
@@ -144,8 +144,8 @@ func (d *Dirs) reopenExhausted() {
 			d.o.Logger.Error("cannot reopen log after running out of disk space or file descriptors", "partition", e.partition.String(), "error", err)
 			d.probe(e.parent)
 		}
-		if again != nil && d.o.Reopened != nil && !e.future {
-			d.o.Reopened(again) // e.mu must not be held, because Moves.Finish waits for it while holding the owner's locks.
+		if again != nil && d.o.Events != nil && !e.future {
+			d.o.Events.Reopened(again) // e.mu must not be held, because Moves.Finish waits for it while holding the owner's locks.
 		}
 	}
 }
@@ -211,8 +211,8 @@ func (d *Dirs) retryFailedOpens(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if l := d.retry(e); l != nil && d.o.Reopened != nil && !e.future {
-			d.o.Reopened(l)
+		if l := d.retry(e); l != nil && d.o.Events != nil && !e.future {
+			d.o.Events.Reopened(l)
 		}
 	}
 }

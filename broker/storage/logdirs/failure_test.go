@@ -95,7 +95,7 @@ func TestFailedDisk(t *testing.T) {
 		disk := &faultyFS{FS: pebblevfs.NewMem(), below: "/a"}
 		o := dirsOptions(t, disk, "/a", "/b")
 		var failed []kafka.DirectoryID
-		o.Failed = func(id kafka.DirectoryID, _ error) { failed = append(failed, id) }
+		eventsOf(&o).failed = func(id kafka.DirectoryID, _ error) { failed = append(failed, id) }
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
 		onA, onA2, onB := mustCreate(t, d, part("t", 0)), (*storage.Log)(nil), mustCreate(t, d, part("t", 1))
@@ -139,8 +139,8 @@ func TestFullDisk(t *testing.T) {
 		disk := &faultyFS{FS: pebblevfs.NewMem(), below: "/a/t-0"}
 		o := dirsOptions(t, disk, "/a")
 		reopened := make(chan *storage.Log, 1)
-		o.Reopened = func(l *storage.Log) { reopened <- l }
-		o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
+		eventsOf(&o).reopened = func(l *storage.Log) { reopened <- l }
+		eventsOf(&o).failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
 		l := mustCreate(t, d, part("t", 0))
@@ -188,8 +188,9 @@ func TestFailedOpenIsRetried(t *testing.T) {
 		disk := &unreadable{FS: mem, suffix: ".log"}
 		disk.on.Store(true)
 		reopened := make(chan *storage.Log, 1)
-		o.FS, o.Reopened = disk, func(l *storage.Log) { reopened <- l }
-		o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
+		o.FS = disk
+		eventsOf(&o).reopened = func(l *storage.Log) { reopened <- l }
+		eventsOf(&o).failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 		d = mustOpenDirs(t, o)
 		stop := runDirs(d)
 		for range 2 { // The second call returns the cached error.
@@ -278,8 +279,8 @@ func TestNoDescriptor(t *testing.T) {
 		o := dirsOptions(t, disk, "/a")
 		o.OpenFiles = 1
 		reopened := make(chan *storage.Log, 1)
-		o.Reopened = func(l *storage.Log) { reopened <- l }
-		o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
+		eventsOf(&o).reopened = func(l *storage.Log) { reopened <- l }
+		eventsOf(&o).failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 		d := mustOpenDirs(t, o)
 		stop := runDirs(d)
 		l, other := mustCreate(t, d, part("t", 0)), mustCreate(t, d, part("t", 1))

@@ -42,8 +42,8 @@ func TestFullFileSystem(t *testing.T) {
 	o := dirsOptions(t, vfs.Default, filepath.Join(dir, "logs"))
 	o.Times.Probe, o.Times.HighWatermark = 20*time.Millisecond, 20*time.Millisecond
 	reopened := make(chan *storage.Log, 64)
-	o.Reopened = func(l *storage.Log) { reopened <- l }
-	o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
+	eventsOf(&o).reopened = func(l *storage.Log) { reopened <- l }
+	eventsOf(&o).failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 	d := mustOpenDirs(t, o)
 	stop := runDirs(d)
 	l := mustCreate(t, d, part("t", 0))

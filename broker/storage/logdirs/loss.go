@@ -236,7 +236,7 @@ func (d *Dirs) findVanished() {
 		}
 		for p := range absent {
 			if d.vanished(p) {
-				d.o.Vanished(p)
+				d.o.Events.Vanished(p)
 			}
 		}
 	}
@@ -244,9 +244,7 @@ func (d *Dirs) findVanished() {
 
 // vanished reports whether a partition has an open log whose directory no longer exists.
 func (d *Dirs) vanished(p kafka.TopicPartition) bool {
-	d.mu.RLock()
-	e := d.partitions[p]
-	d.mu.RUnlock()
+	e := d.entry(p)
 	if e == nil {
 		return false
 	}

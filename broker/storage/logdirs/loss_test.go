@@ -53,7 +53,7 @@ func (w *lossWatch) must(err error) {
 func (w *lossWatch) start() {
 	o := dirsOptions(w.t, vfs.Default, w.root)
 	o.Lost = func(_ kafka.TopicPartition, loss storage.Loss) { w.losses = append(w.losses, loss) }
-	o.Vanished = func(p kafka.TopicPartition) { w.vanished = append(w.vanished, p) }
+	eventsOf(&o).vanished = func(p kafka.TopicPartition) { w.vanished = append(w.vanished, p) }
 	w.Dirs, w.losses = mustOpenDirs(w.t, o), nil
 }
 
@@ -63,7 +63,7 @@ func (w *lossWatch) stop(clean bool) {
 		w.must(w.Close(1))
 		return
 	}
-	for _, e := range w.allEntries() {
+	for _, e := range w.listAll(nil) {
 		if l := e.log.Load(); l != nil {
 			w.must(l.Abandon())
 		}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"sync"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -13,8 +14,7 @@ import (
 )
 
 // A replica moves to another log directory of the same broker (KIP-113) through a future log in that directory, named
-// <topic>-<partition>.<id>-future. The partition's owner copies the current log to the future log, and Finish then replaces the current log with
-// it.
+// <topic>-<partition>.<id>-future. The partition's owner copies the current log to the future log, and Finish then replaces the current log with it.
 //
 // A partition is not compacted while it has a future log. If the cleaner removed a tombstone before it was copied, the future log would keep the
 // records that the tombstone deleted.
@@ -167,12 +167,7 @@ func (m *Moves) drop(p kafka.TopicPartition, kind dirKind) error {
 	if err := m.logs.remove(f, renamed, func() (bool, error) { return m.logs.closeAndRename(f, kind) }); err != nil || len(renamed) == 0 {
 		return err
 	}
-	if err := f.parent.sync(); err != nil {
-		err = fmt.Errorf("fsync log directory %s after a rename: %w", f.parent.Path, err)
-		m.diskError(f.parent, err)
-		return err
-	}
-	return nil
+	return m.syncAfterRename(f.parent)
 }
 
 func (m *Moves) detach(p kafka.TopicPartition) *logEntry {
@@ -256,16 +251,21 @@ func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) err
 	}
 	moved.mu.Lock()
 	defer moved.mu.Unlock()
-	opened, err := m.logs.openLog(moved)
+	return m.openSuccessor(moved, l, e.high)
+}
+
+// openSuccessor opens the log of e, which continues old at the given high watermark unless old is nil. e.mu must be held.
+func (m *Moves) openSuccessor(e *logEntry, old *storage.Log, high kafka.Offset) (*storage.Log, error) {
+	l, err := m.logs.openLog(e)
 	if err != nil {
-		m.logs.recordOpenFailure(moved, err)
+		m.logs.recordOpenFailure(e, err)
 		return nil, err
 	}
-	if l != nil {
-		opened.SetHighWatermark(e.high)
-		opened.Succeed(l)
+	if old != nil {
+		l.SetHighWatermark(high)
+		l.Succeed(old)
 	}
-	return opened, nil
+	return l, nil
 }
 
 // completeFuture closes a future log cleanly, which makes all of it durable, and adds it to the checkpoints of its directory. f.mu must be held.
@@ -324,19 +324,14 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 
 // renameDir durably renames a directory within a log directory.
 func (m *Moves) renameDir(parent *directory, from, to string) error {
-	fs := m.o.FS
-	err := parent.wal.Release(from, to) // If an earlier release has failed, a replay would overwrite the log that takes the name.
-	if err == nil {
-		err = fs.Rename(fs.PathJoin(parent.Path, from), fs.PathJoin(parent.Path, to))
-	}
-	if err == nil {
-		err = parent.sync()
-	}
-	if err != nil {
-		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
+	if err := parent.wal.Release(from, to); err != nil { // If an earlier release has failed, a replay would overwrite the log that takes the name.
 		m.diskError(parent, err)
+		return fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
 	}
-	return err
+	if err := m.renameIn(parent, from, to); err != nil {
+		return err
+	}
+	return m.syncAfterRename(parent)
 }
 
 // install durably renames the directory of a future log to the partition's name and registers it as current. The log must not be open, and f.mu must
@@ -363,13 +358,7 @@ func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 	if e.parent.offline() != nil {
 		return nil
 	}
-	l, err := m.logs.openLog(e)
-	if err != nil {
-		m.logs.recordOpenFailure(e, err)
-		return nil
-	}
-	l.SetHighWatermark(e.high)
-	l.Succeed(old)
+	l, _ := m.openSuccessor(e, old, e.high) // recordOpenFailure has logged an error.
 	return l
 }
 
@@ -378,7 +367,8 @@ func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 // only if all directories are online. Adopt reports whether it adopted the log.
 func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
 	e, f := m.logs.entry(p), m.futureOf(p)
-	if e != nil || f == nil || f.parent.ID != where && !m.unassigned(where) {
+	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
+	if e != nil || f == nil || f.parent.ID != where && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
 		return false, nil
 	}
 	f.mu.Lock()
@@ -395,9 +385,4 @@ func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.D
 	m.o.Logger.Warn("completing interrupted move between log directories", "partition", p.String(), "path", f.parent.Path)
 	_, err = m.install(f)
 	return err == nil, err
-}
-
-// unassigned reports whether the controllers have not assigned a directory and no directory that may contain the partition is offline.
-func (m *Moves) unassigned(where kafka.DirectoryID) bool {
-	return (where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned) && len(m.logs.Online()) == len(m.dirs)
 }

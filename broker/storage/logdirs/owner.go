@@ -47,7 +47,7 @@ func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
 	case storage.RepairTask:
 		o.dirs.MarkRepairNeeded()
 	case storage.RetentionTask:
-		o.dirs.Retention.request()
+		o.dirs.Retention.due.Store(true)
 	}
 }
 
@@ -87,19 +87,16 @@ func (o *logOwner) SyncParent() error {
 // ConfirmsUntiered reads the config again, because a log that is being recovered or has no replica yet still has the config with which it was opened.
 func (o *logOwner) ConfirmsUntiered() bool {
 	options := &o.dirs.o
-	if options.ConfigCurrent == nil {
-		return true
-	}
-	return options.ConfigCurrent() && !options.Config(o.entry.partition.Topic).EnablesTiering()
+	return options.Metadata == nil || options.Metadata.ConfigCurrent() && !options.Config(o.entry.partition.Topic).EnablesTiering()
 }
 
 func (o *logOwner) ProducerReset() kafka.ProducerReset {
-	if o.dirs.o.ProducerReset == nil {
+	if o.dirs.o.Metadata == nil {
 		return kafka.ProducerReset{}
 	}
-	return o.dirs.o.ProducerReset(o.topic, o.entry.partition.Partition)
+	return o.dirs.o.Metadata.ProducerReset(o.topic, o.entry.partition.Partition)
 }
 
 func (o *logOwner) EverMirrored() bool {
-	return o.dirs.o.EverMirrored != nil && o.dirs.o.EverMirrored(o.topic, o.entry.partition.Partition)
+	return o.dirs.o.Metadata != nil && o.dirs.o.Metadata.EverMirrored(o.topic, o.entry.partition.Partition)
 }

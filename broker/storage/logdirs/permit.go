@@ -28,9 +28,9 @@ type permitFunc func(*directory) (deletion.Permit, bool)
 func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
 	requestedMs := r.wallMs()
 	c, err := deletion.Confirmation{NowMs: requestedMs}, error(nil)
-	if r.o.Confirm != nil {
+	if r.o.Metadata != nil {
 		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
-		c, err = r.o.Confirm(attempt)
+		c, err = r.o.Metadata.Confirm(attempt)
 		cancel()
 	}
 	if ctx.Err() != nil {
@@ -48,7 +48,7 @@ func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
 		r.o.Logger.Warn("retention and compaction wait for a controller to confirm the configs", "error", err)
 	}
 	if r.failure = err; err != nil {
-		r.request()
+		r.due.Store(true)
 		core := r.permits
 		return func(dir *directory) (deletion.Permit, bool) {
 			return core.Unconfirmed(dir.low(), r.wallMs(), r.nowMs())
@@ -68,7 +68,7 @@ func (r *Retention) confirmationOverdue() bool {
 }
 
 // governed reports whether a log's config is known to belong to its own topic, and is not the default for a name that the metadata lacks or has reused.
-func (r *Retention) governed(l *storage.Log) bool { return r.o.Confirm == nil || l.TopicConfirmed() }
+func (r *Retention) governed(l *storage.Log) bool { return r.o.Metadata == nil || l.TopicConfirmed() }
 
 // recordDeletion reports that a log start offset has advanced from an earlier value, if that happened without a confirmation.
 func (r *Retention) recordDeletion(l *storage.Log, from kafka.Offset, policy deletion.Policy, permit deletion.Permit) {

@@ -37,7 +37,7 @@ func newOutage(t *testing.T) *outage {
 	x.disk = x.space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
 	o.Disks = map[string]*diskspace.Disk{"/a": x.disk}
 	o.Cleaner = storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Second}
-	o.Confirm = func(ctx context.Context) (deletion.Confirmation, error) {
+	metadataOf(&o).confirm = func(ctx context.Context) (deletion.Confirmation, error) {
 		if x.up.Load() {
 			nowMs := time.Now().UnixMilli()
 			return deletion.Confirm(deletion.Clock{Node: 1, NowMs: nowMs}, []deletion.Clock{{Node: 2, NowMs: nowMs - x.leadMs.Load()}}), nil
@@ -82,7 +82,7 @@ func (x *outage) after(t *testing.T, delay time.Duration, start, proven kafka.Of
 	time.Sleep(delay)
 	synctest.Wait()
 	var kinds []problem.Kind
-	for _, p := range x.RetentionProblems() {
+	for _, p := range x.Retention.Problems() {
 		kinds = append(kinds, p.Kind)
 	}
 	l, n := x.expired, len(keyedOffsets(t, x.dirty))

@@ -165,7 +165,7 @@ func (m *crashModel) start() (err error) {
 	o := Options{
 		FS: m.fs, OpenFiles: 8, RecoveryThreads: 1, ProducerExpirationMs: 86_400_000, Times: DefaultTimes, Clock: clock.System,
 		Cleaner: storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20}, Random: rand.NewChaCha8(key), Config: m.topicConfig,
-		Logger: slog.New(slog.NewTextHandler(m, nil)), Lost: func(kafka.TopicPartition, storage.Loss) {}, Vanished: func(kafka.TopicPartition) {},
+		Logger: slog.New(slog.NewTextHandler(m, nil)), Lost: func(kafka.TopicPartition, storage.Loss) {}, Events: new(testEvents),
 	}
 	for _, id := range []kafka.DirectoryID{dirA, dirB} {
 		path := filepath.Join(m.root, id.String())

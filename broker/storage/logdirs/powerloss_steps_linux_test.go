@@ -150,7 +150,7 @@ func (m *crashModel) move(p *modelPartition) error {
 	if err := m.dirs.Moves.Begin(p.name, p.movingTo); err != nil {
 		return err
 	}
-	future, err := m.dirs.Future(p.name)
+	future, err := m.dirs.Moves.Future(p.name)
 	for err == nil && future.LogEnd() < p.log.LogEnd() {
 		var data []byte
 		if data, err = readBatches(p.log, future.LogEnd()); err == nil {

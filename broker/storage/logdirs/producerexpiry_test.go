@@ -35,7 +35,7 @@ func TestProducersExpireOnlyAsConfirmed(t *testing.T) {
 			var d *Dirs
 			o := dirsOptions(t, pebblevfs.NewMem(), "/a")
 			o.ProducerExpirationMs = expirationMs
-			o.Confirm = func(context.Context) (deletion.Confirmation, error) {
+			metadataOf(&o).confirm = func(context.Context) (deletion.Confirmation, error) {
 				confirmedMs, err := c.confirm(d)
 				return deletion.Confirmation{NowMs: confirmedMs}, err
 			}

@@ -80,7 +80,7 @@ func crashes(t *testing.T, disk *vfstest.Crashing, o Options, p kafka.TopicParti
 		}
 		seen[state]++
 		if again.Moves.Repairing(p) {
-			if _, err := again.Future(p); err != nil {
+			if _, err := again.Moves.Future(p); err != nil {
 				t.Fatalf("%s: open the repair copy: %v", disk.At[i], err)
 			}
 		}

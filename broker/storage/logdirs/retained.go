@@ -103,9 +103,7 @@ func (r *Retained) retain(e *logEntry, k RetainedLog, keepMs int64) (done bool, 
 		r.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
 		return true, r.logs.rename(e, deleting)
 	}
-	if err := r.o.FS.Rename(r.o.FS.PathJoin(e.parent.Path, e.name), r.o.FS.PathJoin(e.parent.Path, name)); err != nil {
-		err = fmt.Errorf("rename the directory of %s: %w", e.partition, err)
-		r.diskError(e.parent, err)
+	if err := r.renameIn(e.parent, e.name, name); err != nil {
 		return true, err
 	}
 	retained.name, e.name = name, name
@@ -222,7 +220,7 @@ func (r *Retained) load(e *logEntry) error {
 	return nil
 }
 
-// List lists the logs of deleted topics that can be restored.
+// List returns the logs of deleted topics that can be restored.
 func (r *Retained) List() []RetainedLog {
 	now := r.nowMs()
 	r.mu.RLock()

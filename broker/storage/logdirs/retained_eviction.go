@@ -40,11 +40,8 @@ func (r *Retained) maintain() {
 	slices.SortFunc(all, func(a, b retainedExpiry) int { return cmp.Compare(a.ms, b.ms) })
 	unsafe := map[*directory]int{}
 	for _, k := range r.evict(all, now) {
-		if k.parent.offline() != nil || r.isSaved(k, now) {
+		if k.parent.offline() != nil || !r.needsSync(k, now) {
 			continue
-		}
-		if r.nowMs()-now >= retainedSyncBudgetMs && !r.isHeld(k, now) {
-			continue // Leave it for a later call.
 		}
 		if unsafe[k.parent]++; unsafe[k.parent] == closeConcurrency {
 			_ = vfs.WriteBack(r.o.FS, k.parent.Path) // With many logs, one writeback leaves little work for the individual fsyncs.
@@ -53,18 +50,13 @@ func (r *Retained) maintain() {
 	}
 }
 
-// isSaved reports whether the metadata file of a log is durable and up to date.
-func (r *Retained) isSaved(k *retainedEntry, now int64) bool {
+// needsSync reports whether the metadata file of a log is not durable or out of date. Once the budget that started at now is used up, a log that is not
+// about to be restored waits for a later call.
+func (r *Retained) needsSync(k *retainedEntry, now int64) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	return k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < aging.ScaleMs(retainedPersistMs)
-}
-
-// isHeld reports whether a log is about to be restored.
-func (r *Retained) isHeld(k *retainedEntry, now int64) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	return now < k.heldUntilMs
+	saved := k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < aging.ScaleMs(retainedPersistMs)
+	return !saved && (r.nowMs()-now < retainedSyncBudgetMs || now < k.heldUntilMs)
 }
 
 // evict deletes retained logs, earliest expiry first, until each disk has enough free space and at most maxRetained logs remain. It returns

@@ -20,8 +20,7 @@ import (
 // earlyRetentionMs is the interval of the additional retention checks while a disk is low on space, a confirmation has failed, or a claim is waiting.
 const earlyRetentionMs = 10_000
 
-// Retention deletes expired records and producers. It is also the shell around deletion.Permits, from which Cleaner obtains its permits. It is safe for
-// concurrent use.
+// Retention deletes expired records and producers. It is also the shell around deletion.Permits, which Cleaner shares. It is safe for concurrent use.
 type Retention struct {
 	*environment
 	logs   *Dirs
@@ -57,9 +56,6 @@ func (r *Retention) run(ctx context.Context) {
 		timer.Reset(r.o.Times.Retention)
 	}
 }
-
-// request asks for an early retention check.
-func (r *Retention) request() { r.due.Store(true) }
 
 // expedite triggers an early retention check if one is needed.
 func (r *Retention) expedite() {

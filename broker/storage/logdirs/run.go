@@ -51,8 +51,8 @@ func (d *Dirs) Run(ctx context.Context) {
 }
 
 func (d *Dirs) awaitConfig(ctx context.Context) {
-	if d.o.AwaitConfig != nil {
-		d.o.AwaitConfig(ctx)
+	if d.o.Metadata != nil {
+		d.o.Metadata.AwaitPublished(ctx)
 	}
 }
 
@@ -84,16 +84,8 @@ func (d *Dirs) runCheckpoints(ctx context.Context) {
 
 // every calls f after the delay first, and then again interval after each call returns.
 func (env *environment) every(ctx context.Context, first, interval time.Duration, f func()) {
-	timer := env.o.Clock.NewTimer(first)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C():
-		}
+	for delay := first; env.pause(ctx, delay); delay = interval {
 		f()
-		timer.Reset(interval)
 	}
 }
 

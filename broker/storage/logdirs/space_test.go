@@ -139,7 +139,7 @@ func fillKind(t *testing.T, kind string) {
 	fs.free.Store(1 << 30)
 	disk := space.watch(t, "/a", diskspace.Limits{MinFree: 16 << 20})
 	o.Disks, o.Logger = map[string]*diskspace.Disk{"/a": disk}, slog.New(slog.NewTextHandler(&logged, nil))
-	o.Failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
+	eventsOf(&o).failed = func(_ kafka.DirectoryID, err error) { t.Errorf("the directory failed: %v", err) }
 	d := mustOpenDirs(t, o)
 	stop := runDirs(d)
 	small := storage.NewLogConfig(config.Layers{}, nil)

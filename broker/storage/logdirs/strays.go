@@ -140,7 +140,7 @@ func (st *Strays) description(s *strayEntry) storage.SetAside {
 	return a
 }
 
-// List lists the strays in the online log directories, ordered by partition. It does no I/O. A stray that has not been inspected has no topic ID and
+// List returns the strays in the online log directories, ordered by partition. It does no I/O. A stray that has not been inspected has no topic ID and
 // no size.
 func (st *Strays) List() []storage.SetAside {
 	st.mu.RLock()
@@ -345,8 +345,7 @@ func (st *Strays) Retain(keepMs int64, logs map[string]RetainedLog) error {
 	})
 }
 
-// rename durably gives strays the names of deleted directories. prepare is called before each rename, and returns a function that is called
-// afterwards.
+// rename durably gives strays the names of deleted directories. prepare is called before each rename, and returns a function that is called afterwards.
 func (st *Strays) rename(ids []string, prepare func(s *strayEntry, name string) (register func(), _ error)) error {
 	var errs []error
 	renamed := renames{}

@@ -16,13 +16,13 @@ import (
 
 // reconcileTiering waits until the configs are up to date, and then applies them to the logs whose topics stopped being tiered while the broker was down.
 func (d *Dirs) reconcileTiering(ctx context.Context) {
-	if d.o.ConfigCurrent == nil {
+	if d.o.Metadata == nil {
 		return
 	}
 	ctx, done := context.WithCancel(ctx)
 	defer done()
 	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
-		if !d.o.ConfigCurrent() {
+		if !d.o.Metadata.ConfigCurrent() {
 			return
 		}
 		for _, e := range d.listAll(nil) {

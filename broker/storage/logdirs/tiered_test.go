@@ -105,7 +105,7 @@ func TestMoveRetainsTieredLogStart(t *testing.T) {
 		recovered := mustOpenDirs(t, o)
 		l, err := recovered.Get(p)
 		if err != nil { // The crash happened between the two renames.
-			l, err = recovered.Future(p)
+			l, err = recovered.Moves.Future(p)
 		}
 		mustSucceed(t, err)
 		wantTail(t, l)
@@ -138,7 +138,7 @@ func TestLogOpenedUnderOldImage(t *testing.T) {
 			createTail(t, d, p)
 			mustSucceed(t, d.Close(1))
 			var current atomic.Bool
-			o.ConfigCurrent = current.Load
+			metadataOf(&o).current = current.Load
 			o.Config = func(string) storage.LogConfig {
 				if current.Load() {
 					return remoteConfig(latest)
