@@ -108,7 +108,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		return err
 	}
 	if discovery != nil && b.fetcher != nil {
-		discovery.RejectEpochs(b.fetcher.Rejects)
+		discovery.Restrict(b.fetcher.RejectsLeader, b.fetcher.CheckHistory)
 	}
 	b.scheduler = b.newScheduler()
 	owner := &logOwner{b: b}

@@ -204,13 +204,17 @@ func coreConfig(node *config.Node, meta *nodedir.MetaProperties, identity *noded
 	if err != nil {
 		return loop, err
 	}
+	history, err := kafka.RandomUUID(rand.Reader)
+	if err != nil {
+		return loop, err
+	}
 	endpoints, err := endpointsOf(node, sockets)
 	if err != nil {
 		return loop, err
 	}
 	loop = core.Config{
 		Self: meta.NodeID, DirectoryID: meta.DirectoryID, Incarnation: incarnation, Endpoints: endpoints,
-		Voters: identity.KRaftVoters(), RaftAddress: ownRaftAddress(node), Bootstrap: bootstrap,
+		Voters: identity.KRaftVoters(), RaftAddress: ownRaftAddress(node), Bootstrap: bootstrap, HistoryID: history,
 		Settings:          settingsOf(node, meta, identity),
 		MaxIdleMs:         node.Metadata.MaxIdleInterval.Milliseconds(),
 		Authors:           node.Metadata.Authors,

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/owntag"
 	"kvorum/quorum/core"
@@ -62,6 +63,7 @@ func (c *Controller) fetch(ctx context.Context, listener string, req *kmsg.Fetch
 	topic.Topic, topic.TopicID = kafka.MetadataTopic, kafka.MetadataTopicID
 	topic.Partitions = append(topic.Partitions, result)
 	resp.Topics = append(resp.Topics, topic)
+	historyid.Announce(resp, c.State().Image)
 	if e, ok := c.endpointOf(kafka.NodeID(result.CurrentLeader.LeaderID), listener); ok {
 		broker := kmsg.NewFetchResponseBroker()
 		broker.NodeID, broker.Host, broker.Port = result.CurrentLeader.LeaderID, e.Host, int32(e.Port)

@@ -14,8 +14,8 @@ import (
 // RelayProblems before Run.
 func (c *Controller) RelayProblems(source func() []problem.Problem) { c.relayed = source }
 
-// FollowerProblems returns what the active controller has learned from the fetches of other nodes: clock skew, and the problems that standby
-// controllers relay. Safe for concurrent use.
+// FollowerProblems returns what the active controller has learned from the fetches of other nodes: clock skew, and the problems that those
+// nodes relay. Safe for concurrent use.
 func (c *Controller) FollowerProblems() (all []problem.Problem) {
 	if !c.State().Active {
 		return nil

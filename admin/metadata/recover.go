@@ -3,7 +3,9 @@ package metadata
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	"slices"
+	"strings"
 
 	"kvorum/admin/advice"
 	"kvorum/admin/connection"
@@ -230,9 +232,12 @@ func (p *RecoveryPlan) evaluate(r *Recovery) {
 	if p.brokerStates.PausesMirrors() {
 		p.PausedMirrors = mirrorstate.Running(p.image)
 	}
-	switch {
+	switch unrelated := p.unrelatedCopies(); {
 	case len(denied) > 0: // without the promises and log ends of these brokers, a recovery could split the cluster or lose records
 		p.refusal = errRecoveryDenied(denied)
+	case len(unrelated) > 0 && r.Take == "":
+		p.refusal = fmt.Errorf("the metadata of %s has another history than the latest copy, %s, probably because controllers have started empty: "+
+			"omit the copies of the unwanted cluster and stop its brokers, or select the copy to recover from", strings.Join(unrelated, ", "), p.TakenFrom)
 	case len(ahead) > 0 && r.Take == "":
 		p.refusal = advice.Errorf(advice.NameBrokers,
 			"brokers %v are ahead of the latest copy, which ends at offset %d: specify the log directory of one of them (stop a "+

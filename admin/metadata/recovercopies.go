@@ -11,6 +11,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
 )
@@ -23,7 +24,8 @@ type RecoveryCopy struct {
 	LastChangeMs int64             `json:"last_change_ms"` // Unix milliseconds
 
 	highest kafka.LeaderEpoch // highest epoch known to the copy's node
-	cluster string            // "" if the copy does not record it
+	history historyid.History
+	cluster string // "" if the copy does not record it
 	// node and directory identify the copy's origin. whole is set for the directory of a stopped kvorum node, which has no metadata beyond this copy.
 	// controller is set if that node was a controller.
 	node                    kafka.NodeID
@@ -116,7 +118,10 @@ func (p *RecoveryPlan) noteCluster(path, cluster string) error {
 // copyOf describes a copy whose node and cluster are not known yet.
 func copyOf(path string, state *State) RecoveryCopy {
 	at := state.Image.At()
-	return RecoveryCopy{Path: path, EndOffset: at.Offset + 1, LastEpoch: at.Epoch, LastChangeMs: at.TimestampMs, highest: at.Epoch, node: kafka.NoNode}
+	return RecoveryCopy{
+		Path: path, EndOffset: at.Offset + 1, LastEpoch: at.Epoch, LastChangeMs: at.TimestampMs, highest: at.Epoch, node: kafka.NoNode,
+		history: historyid.Of(state.Image),
+	}
 }
 
 // readCopy reads a backup, a checkpoint or a log directory.

@@ -219,6 +219,9 @@ func (p *RecoveryPlan) write(dir string, v nodedir.Voter, b *recoveryManifest) e
 		if err == nil {
 			held, err = withProducerIDs(held)
 		}
+		if err == nil {
+			held, err = p.withNewHistory(held)
+		}
 		if err != nil {
 			return err
 		}

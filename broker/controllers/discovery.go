@@ -26,6 +26,8 @@ type Discovery struct {
 
 	// rejects reports whether leaders of the given epoch must be ignored. If it is nil, all leaders are accepted.
 	rejects func(kafka.LeaderEpoch) bool
+	// check returns an error if a response must be ignored. If it is nil, all responses are accepted.
+	check func(*kmsg.FetchResponse) error
 
 	mu      sync.Mutex
 	known   *Leader
@@ -38,9 +40,11 @@ func NewDiscovery(clusterID string, options link.Options, quorum core.Quorum) *D
 	return &Discovery{options: options, clusterID: clusterID, quorum: quorum}
 }
 
-// RejectEpochs sets the function that identifies the epochs of an abandoned quorum, whose leaders must be ignored. It must be called before the first call
-// to Leader.
-func (f *Discovery) RejectEpochs(rejects func(kafka.LeaderEpoch) bool) { f.rejects = rejects }
+// Restrict hides the controllers that the broker does not follow, so that it neither registers with them nor acts on their responses. rejects identifies
+// their epochs, and check their Fetch responses. It must be called before the first call to Leader.
+func (f *Discovery) Restrict(rejects func(kafka.LeaderEpoch) bool, check func(*kmsg.FetchResponse) error) {
+	f.rejects, f.check = rejects, check
+}
 
 // Leader implements Finder.
 func (f *Discovery) Leader(ctx context.Context) (Leader, error) {
@@ -146,7 +150,7 @@ func (f *Discovery) probe(ctx context.Context, address kafka.Endpoint) (Leader, 
 		return Leader{}, err
 	}
 	resp := body.(*kmsg.FetchResponse)
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 || f.check != nil && f.check(resp) != nil {
 		return Leader{ID: kafka.NoNode}, nil
 	}
 	part := &resp.Topics[0].Partitions[0]

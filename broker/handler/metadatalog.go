@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/peerlog"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
+	"kvorum/metadatalog/historyid"
 	"kvorum/protocol/errcode"
 )
 
@@ -37,5 +38,6 @@ func (h *Handlers) fetchMetadata(c *call, req *kmsg.FetchRequest) kmsg.Response 
 	if err != nil {
 		h.cfg.Log.Error("failed to serve the metadata log to another broker", "error", err)
 	}
+	historyid.Announce(res, h.cfg.Image())
 	return res
 }

@@ -28,6 +28,7 @@ func (f *Fetcher) anchor() {
 
 // noteDivergence publishes the core's Divergence to other goroutines and logs when it starts and ends.
 func (f *Fetcher) noteDivergence() {
+	f.foreign.Store(f.core.Foreign())
 	why, before := f.core.Divergence(), f.divergence.Load()
 	switch {
 	case why == "" && before != nil:
@@ -47,7 +48,7 @@ func (f *Fetcher) Problems() []problem.Problem {
 	}
 	return []problem.Problem{{
 		Kind:    problem.MetadataDiverged,
-		Summary: fmt.Sprintf("the controllers have lost committed metadata, probably by a restore from an old copy: %s", *why),
+		Summary: fmt.Sprintf("the controllers have lost committed metadata, probably because they started empty or from an old copy: %s", *why),
 		Impact:  "the broker ignores the controllers, so new topics, config changes and leader elections do not take effect",
 		Remedy: "stop all controllers and keep the brokers running; then start the controllers on their latest disks, or run " +
 			"`kvorum quorum recover execute --to new` and format the controllers from it",

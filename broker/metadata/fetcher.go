@@ -18,6 +18,7 @@ import (
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/owntag"
@@ -74,6 +75,9 @@ type Fetcher struct {
 	saving  sync.Mutex   // held while a snapshot is written
 
 	divergence atomic.Pointer[string] // the core's last Divergence; nil if it is empty
+	foreign    atomic.Bool            // the core's last Foreign
+	// history describes the stored log. The images cannot, because the loader starts only after the log has caught up.
+	history atomic.Pointer[historyid.Copy]
 
 	mu     sync.Mutex
 	header snapshot.Header // latest control records
@@ -162,6 +166,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 			f.failingSince = time.Time{}
 		}
 		f.core.SetPromise(f.promised())
+		f.core.SetHistory(f.history.Load().History)
 		out := f.core.Step(time.Since(started).Milliseconds(), ev)
 		f.epoch.Store(int32(f.core.Epoch()))
 		f.noteDivergence()
@@ -201,6 +206,9 @@ func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bo
 	if f.loader.Image().At().Offset >= 0 && f.applied.isApplied(kafka.Offset(req.Topics[0].Partitions[0].FetchOffset)) {
 		req.UnknownTags.Set(owntag.RegularFetch, []byte{kafka.FetchApplied})
 	}
+	if !peer && f.core.Foreign() {
+		protocol.SetRelayedProblems(req, foreignProblems(req.ReplicaID))
+	}
 	sent := time.Now()
 	protocol.SetWallClock(req, sent.UnixMilli())
 	body, err := f.exchange(ctx, address, peer, req)
@@ -208,7 +216,7 @@ func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bo
 		return core.Fetched{Address: address, Err: err}
 	}
 	resp := body.(*kmsg.FetchResponse)
-	if end, ok := protocol.CommittedMetadataEnd(resp); ok && !peer && f.contact != nil {
+	if end, ok := protocol.CommittedMetadataEnd(resp); ok && !peer && f.contact != nil && f.CheckHistory(resp) == nil {
 		f.contact(sent, end)
 	}
 	return core.Fetched{Address: address, Resp: resp}

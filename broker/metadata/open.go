@@ -86,6 +86,9 @@ func Open(cfg Config) (*Fetcher, error) {
 		}
 	}
 	f.promise.Store(promise)
+	if err := f.readHistory(); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
 	f.loader = loader.New(loader.Options{Log: f.applied, Snapshots: snapshots, Observe: f.observe})
 	return f, nil
 }

@@ -122,6 +122,7 @@ func (f *Fetcher) Recover(q quorumrecovery.Request, silent time.Duration) (a quo
 	p, at := *f.promise.Load(), f.loader.Image().At()
 	a = quorumrecovery.Response{
 		End: kafka.EpochOffset{Offset: at.Offset + 1, Epoch: at.Epoch}, Heard: highestEpoch(p), SilentMs: silent.Milliseconds(), Promise: p,
+		History: f.history.Load().History,
 	}
 	if latest, ok := f.snapshots.Latest(); ok {
 		a.Snapshot, a.Size = latest.ID, latest.Size

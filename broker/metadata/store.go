@@ -35,6 +35,9 @@ func (f *Fetcher) storeBatches(ctx context.Context, batches []byte) (core.Stored
 	if rejected { // the batches were requested before the recovery promise was made
 		return f.stored(), nil
 	}
+	if err := f.advanceHistory(batches); err != nil {
+		return core.Stored{}, err
+	}
 	f.bytesSinceSnapshot += int64(len(batches))
 	if err := f.waitApplied(ctx); err != nil {
 		return core.Stored{}, err
@@ -81,6 +84,9 @@ func (f *Fetcher) storeChunk(ctx context.Context, c *core.Chunk) (core.Stored, e
 	f.incoming = nil
 	if err == nil {
 		err = f.store.Reset(c.ID, 0, nil)
+	}
+	if err == nil {
+		err = f.readHistory()
 	}
 	if err == nil {
 		err = f.snapshots.DeleteBefore(c.ID.Offset, time.Now().UnixMilli())
@@ -188,7 +194,11 @@ func (f *Fetcher) saveSnapshot(im *image.Image) error {
 	f.mu.Lock()
 	header := f.header
 	f.mu.Unlock()
-	if _, err := loader.SaveSnapshot(f.snapshots, im, header, time.Now().UnixMilli()); err != nil {
+	im, err := f.withHistory(im)
+	if err == nil {
+		_, err = loader.SaveSnapshot(f.snapshots, im, header, time.Now().UnixMilli())
+	}
+	if err != nil {
 		return fmt.Errorf("write metadata snapshot: %w", err)
 	}
 	return nil

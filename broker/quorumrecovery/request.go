@@ -1,6 +1,9 @@
 package quorumrecovery
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
+)
 
 // Action is the action that a recovery request asks a broker to perform.
 type Action string
@@ -44,6 +47,8 @@ type Response struct {
 	// promise may use.
 	End   kafka.EpochOffset `json:"end"`
 	Heard kafka.LeaderEpoch `json:"heard"`
+	// History is the history of the copy. Release 0.10.0 does not report it.
+	History historyid.History `json:"history,omitzero"`
 	// SilentMs is the time since a controller last responded to the broker.
 	SilentMs int64   `json:"silent_ms"`
 	Promise  Promise `json:"promise"`

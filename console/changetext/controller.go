@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/retentionhold"
 )
 
@@ -25,6 +26,8 @@ func controllerChange(resource, key string, before, after *string) string {
 		return moveChange(key, before, after)
 	case retentionhold.Resource().Name:
 		return retentionHoldChange(key, before, after)
+	case historyid.Resource().Name:
+		return "History ID of the metadata log " + verb(before, after, "assigned", "changed", "removed")
 	case "guardrails":
 		return guardrailChange(key, before, after)
 	}

@@ -21,6 +21,7 @@ var catalog = map[Kind]entry{
 	// Controllers
 	MetadataDiverged:      fails("docs/operate/repair.md#controllers-were-restored-from-an-old-copy"),
 	ControllersDiverged:   fails("docs/operate/repair.md#the-controllers-have-diverged"),
+	ForeignHistory:        fails("docs/operate/repair.md#controllers-started-empty"),
 	ControllerStorageLost: fails("docs/operate/repair.md#lost-metadata-log-on-one-controller"),
 	ControllerRestored:    fails("docs/operate/repair.md#a-controller-was-moved-or-restored-from-a-copy"),
 	MetadataLogCorrupt:    fails("docs/operate/repair.md#corrupt-metadata-log"),

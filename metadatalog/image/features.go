@@ -40,6 +40,10 @@ const FeatureMirror = "kvorum.mirror.version"
 // kafka.ProducerReset, and so that its release is 0.10.0 or later.
 const FeatureProducerReset = "kvorum.producer.reset.version"
 
+// FeatureHistory appears only in the registration of a kvorum controller and is never finalized. It indicates that the controller announces the history ID
+// in its Fetch responses.
+const FeatureHistory = "kvorum.history.version"
+
 // FeatureGivenUp is added by a quorum recovery to the registration of a broker that the operator has declared lost. It is
 // never finalized, and it disappears when the broker registers again.
 const FeatureGivenUp = "kvorum.given.up"

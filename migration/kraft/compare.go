@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration"
@@ -129,7 +130,9 @@ func items(im *image.Image, secret func(image.ResourceType, string) bool) iter.S
 			ok = ok && yieldTopic(t, yield)
 		}
 		for r := range im.Configs() {
-			ok = ok && yieldConfig(r, secret, yield)
+			if r.Resource != historyid.Resource() { // Apache Kafka's controllers drop the history ID, and kvorum's draw another one.
+				ok = ok && yieldConfig(r, secret, yield)
+			}
 		}
 		if ok {
 			yieldPrincipals(im, yield)

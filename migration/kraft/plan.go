@@ -8,6 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/plural"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 	"kvorum/migration/convert"
@@ -115,7 +116,9 @@ func brokers(f *Facts) []Broker {
 func count(im *image.Image) Counts {
 	c := Counts{Topics: im.TopicCount(), Partitions: im.PartitionCount(), ACLs: im.ACLCount(), Passwords: len(passwords(im))}
 	for r := range im.Configs() {
-		c.Configs += r.Len()
+		if r.Resource != historyid.Resource() {
+			c.Configs += r.Len()
+		}
 	}
 	for q := range im.ClientQuotas() {
 		c.Quotas += len(q.Keys())

@@ -23,7 +23,7 @@ const (
 	DeletionNote = 20007
 	// WallClock is a field of a request for the metadata log. It holds the sender's wall-clock time in milliseconds, as 8 bytes.
 	WallClock = 20008
-	// Problems is a field of a standby controller's request. It holds a JSON list of problem.Problem, which the active controller adds to its own
+	// Problems is a field of a request for the metadata log. It holds a JSON list of problem.Problem, which the active controller adds to its own
 	// report. On a secured cluster, an administrator cannot connect to a dedicated controller.
 	Problems = 20015
 	// RangeRead is a field of a partition. In a request, it is empty and asks for a range read. In the response, it holds AbortsUnknown and then varints:
@@ -32,6 +32,8 @@ const (
 	RangeRead = 20018
 	// FlushTime is a field of a follower's request. It holds the milliseconds, in 4 bytes, that the follower needs to flush a response.
 	FlushTime = 20031
+	// History is a field of a response for the metadata log. It holds the sender's historyid.History in JSON.
+	History = 20050
 )
 
 // Fields of DescribeQuorum and ApiVersions.

@@ -67,6 +67,8 @@ type Config struct {
 	// Bootstrap holds the first records to write to an empty log.
 	Bootstrap []record.Message
 	Settings  controller.Settings
+	// HistoryID is a random ID that this controller gives to a log that has none. If it is zero, the log remains without an ID.
+	HistoryID kafka.UUID
 	// MaxIdleMs is metadata.max.idle.interval.ms. Zero disables NoOpRecords.
 	MaxIdleMs int64
 	// Authors enables recording in the log which client requested each change.

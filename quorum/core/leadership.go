@@ -153,13 +153,17 @@ func (c *Core) activateIfCaughtUp() {
 	}
 }
 
-// activate writes the records that a new active controller generates itself: the bootstrap records or the abort of an interrupted transaction, its
-// own registration, and a new voter set if its endpoints have changed.
+// activate writes the records that a new active controller generates itself: the bootstrap records or the abort of an interrupted transaction, the
+// history ID, its own registration, and a new voter set if its endpoints have changed.
 func (c *Core) activate() error {
 	_, open := c.replay.InTransaction()
+	founding := c.pending.MetadataVersion() == 0
 	d, note, err := controller.Activate(c.input(controller.Caller{}), c.cfg.Bootstrap, open)
 	if err == nil {
 		err = c.apply(d)
+	}
+	if err == nil {
+		err = c.apply(controller.IdentifyHistory(c.input(controller.Caller{}), c.cfg.HistoryID, founding))
 	}
 	if note != "" {
 		c.note(c.pending.ZkMigrationState() != image.ZkPostMigration, "%s", note) // A finalized migration is not an error.

@@ -31,7 +31,7 @@ func (c *Config) Registration(im *image.Image) *kmsg.ControllerRegistrationReque
 	}
 	own := []image.FeatureRange{
 		{Name: image.FeatureControllerState, MaxSupportedVersion: 1}, {Name: image.FeatureMirror, MaxSupportedVersion: 1},
-		{Name: image.FeatureProducerReset, MaxSupportedVersion: 1},
+		{Name: image.FeatureProducerReset, MaxSupportedVersion: 1}, {Name: image.FeatureHistory, MaxSupportedVersion: 1},
 	}
 	for _, f := range slices.Concat(c.Settings.ControllerFeatures, own) {
 		k := kmsg.NewControllerRegistrationRequestFeature()

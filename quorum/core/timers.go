@@ -22,6 +22,7 @@ func (c *Core) newTimers() []timer {
 		{name: "fence expired brokers", every: c.sessionCheckMs(), decide: c.fenceExpired},
 		{name: "sync the voter set with the Raft membership", every: voterCheckMs, decide: c.followMembership},
 		{name: "raise the default replication factor", every: raiseCheckMs, decide: c.raiseReplication},
+		{name: "store the history ID", every: voterCheckMs, decide: c.identifyHistory},
 		{name: "expire delegation tokens", every: aging.ScaleMs(3_600_000), decide: once(controller.ExpireTokens), changes: &c.stats.TokenExpiries},
 	}
 	if c.cfg.MaxIdleMs > 0 {
@@ -49,6 +50,10 @@ func (c *Core) raiseReplication(in controller.Input) (controller.Decision, bool)
 			Attrs: []any{"records", len(d.Records)}})
 	}
 	return d, false
+}
+
+func (c *Core) identifyHistory(in controller.Input) (controller.Decision, bool) {
+	return controller.IdentifyHistory(in, c.cfg.HistoryID, false), false
 }
 
 // electionTimer is the name of the timer that looks for partitions without a leader.

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
 	"kvorum/protocol/batch"
 )
 
@@ -24,6 +25,12 @@ const forkNoteMs = 60_000
 
 // history tracks whether the controllers' log matches this broker's log.
 type history struct {
+	own historyid.History // of the stored log
+	// foreign describes controllers with another history ID, once they have responded for staleLeaderMs. Until then, the responses may come from one
+	// leftover controller. foreignSinceMs is the time of the first such response since the last response of this broker's own leader.
+	foreign        string
+	foreignSinceMs *int64
+
 	anchor *fingerprint // of the last stored batch, while it must be compared; otherwise nil
 	// forked describes how the controllers' log differs, and stale describes an epoch that is too old. Both are normally empty.
 	forked, stale string
@@ -53,7 +60,31 @@ func (c *Observer) Anchor(last batch.View) {
 }
 
 // Divergence returns the evidence that the controllers have lost committed metadata, or "" if there is none.
-func (c *Observer) Divergence() string { return cmp.Or(c.history.forked, c.history.stale) }
+func (c *Observer) Divergence() string {
+	return cmp.Or(c.history.foreign, c.history.forked, c.history.stale)
+}
+
+// SetHistory sets the history of the stored log. It must be called between two steps.
+func (c *Observer) SetHistory(h historyid.History) { c.history.own = h }
+
+// Foreign reports whether the controllers have a history that does not continue this broker's.
+func (c *Observer) Foreign() bool { return c.history.foreign != "" }
+
+// checkHistory returns an error if nothing in a response may be used, not even its epoch, because its sender has another history.
+func (c *Observer) checkHistory(resp *kmsg.FetchResponse) error {
+	return historyid.Copy{History: c.history.own, End: c.end}.Check(resp)
+}
+
+// retryForeign handles the response of a controller for which checkHistory has returned err.
+func (c *Observer) retryForeign(nowMs int64, address kafka.Endpoint, err error, out *Effects) {
+	switch h := &c.history; {
+	case h.foreignSinceMs == nil:
+		h.foreignSinceMs = &nowMs
+	case nowMs-*h.foreignSinceMs >= staleLeaderMs:
+		h.foreign = err.Error()
+	}
+	c.retry(nowMs, out, "ignoring the controllers at %s: %v", address, err)
+}
 
 // retryForked records a divergence and schedules the next Fetch. It rate-limits its own warnings, because each redirect from a follower to the leader
 // resets the failure count that retry uses for this purpose.

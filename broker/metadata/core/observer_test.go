@@ -12,6 +12,8 @@ import (
 
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
+	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -45,6 +47,10 @@ func TestObserver(t *testing.T) {
 			}
 			if d.Cmd == "anchor" { // the last stored batch has one record
 				c.Anchor(batch.AppendData(nil, c.end-1, c.lastEpoch, 1, [][]byte{[]byte("record")}))
+				return ""
+			}
+			if d.Cmd == "history" {
+				c.SetHistory(historyOf(t, d))
 				return ""
 			}
 			if d.Cmd == "divergence" {
@@ -147,8 +153,26 @@ func fetchResponse(t *testing.T, d *datadriven.TestData, from kafka.Endpoint, nu
 	if !d.HasArg("empty") {
 		resp.Topics = append(resp.Topics, topic)
 	}
+	if d.HasArg("history") {
+		im, err := historyOf(t, d).AddTo(image.Empty())
+		if err != nil {
+			t.Fatal(err)
+		}
+		historyid.Announce(resp, im)
+	}
 	resp.ErrorCode = int16(number("top", int64(errcode.None)))
 	return Fetched{Address: from, Resp: resp}
+}
+
+// historyOf builds a history from the arguments history and ancestor, which are the first bytes of the IDs.
+func historyOf(t *testing.T, d *datadriven.TestData) historyid.History {
+	var id, ancestor int
+	d.ScanArgs(t, "history", &id)
+	h := historyid.History{ID: kafka.UUID{byte(id)}, Since: 5}
+	if d.MaybeScanArgs(t, "ancestor", &ancestor) {
+		h.Ancestors = []kafka.UUID{{byte(ancestor)}}
+	}
+	return h
 }
 
 func formatEffects(c *Observer, out Effects) string {

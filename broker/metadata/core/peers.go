@@ -59,7 +59,7 @@ func (c *Observer) fetchFromPeer(out *Effects) bool {
 func (c *Observer) stepPeer(nowMs int64, ev Fetched, out *Effects) {
 	p := &c.peers
 	p.inFlight, c.dueMs = false, nowMs
-	if ev.Err == nil {
+	if ev.Err == nil && c.checkHistory(ev.Resp) == nil {
 		out.Store = c.fromPeer(ev.Resp)
 	}
 	if out.Store != nil {

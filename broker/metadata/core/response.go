@@ -30,11 +30,16 @@ func (c *Observer) stepFetched(nowMs int64, ev Fetched, out *Effects) {
 		c.retry(nowMs, out, "fetch the metadata log from %s: response does not contain exactly one partition", ev.Address)
 		return
 	}
+	if err := c.checkHistory(ev.Resp); err != nil {
+		c.retryForeign(nowMs, ev.Address, err, out)
+		return
+	}
 	part := &ev.Resp.Topics[0].Partitions[0]
 	code := errcode.Code(part.ErrorCode)
 	if !c.follow(nowMs, ev.Address, c.cfg.Quorum.LeaderOf(ev.Address, ev.Resp, part), code, out) {
 		return
 	}
+	c.history.foreign, c.history.foreignSinceMs = "", nil
 	switch {
 	case part.SnapshotID.Epoch >= 0 && part.SnapshotID.EndOffset >= 0:
 		c.begin(nowMs, kafka.EpochOffset{Offset: kafka.Offset(part.SnapshotID.EndOffset), Epoch: kafka.LeaderEpoch(part.SnapshotID.Epoch)}, out)

@@ -21,6 +21,7 @@ import (
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/peer"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/retentionhold"
 )
 
@@ -223,6 +224,7 @@ func (l *recoveryTest) compare(p plan) {
 		l.t.Errorf("the new quorum's initial metadata does not hold topic %s", recordsTopic)
 	}
 	holds := "/configs/controller/" + retentionhold.Resource().Name + "/"
+	history, historyPath := historyid.Of(begun.Image), "/configs/controller/"+historyid.Resource().Name+"/"
 	lost := 0
 	for i := range l.Quorum.Controllers {
 		old := filepath.Join(l.gone, fmt.Sprint(i))
@@ -234,9 +236,12 @@ func (l *recoveryTest) compare(p plan) {
 			continue // This controller was lagging.
 		}
 		known := l.stateAt(old, end-1)
+		if before := historyid.Of(known.Image).ID; !slices.Contains(history.Ancestors, before) {
+			l.t.Errorf("the new history %+v does not descend from %s", history, before)
+		}
 		for _, path := range []string{"/topics", "/configs", "/brokers", "/acls", "/quotas", "/features"} {
 			l.differ(known, begun, path, func(d metadata.Difference) {
-				if strings.HasPrefix(d.Path, holds) && d.After != nil {
+				if (strings.HasPrefix(d.Path, holds) || strings.HasPrefix(d.Path, historyPath)) && d.After != nil {
 					return
 				}
 				if d.Before == nil || d.After == nil || l.dead == nil || !strings.Contains(d.Path+*d.Before, fmt.Sprint(l.dead.ID)) {

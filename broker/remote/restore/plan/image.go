@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/remote/backup/format"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
@@ -133,7 +134,8 @@ func retained(old *image.Image, users []*record.UserScramCredentialRecord) iter.
 				obsolete := r.Name == DeleteInherited || r.Name == acceptIncomplete || strings.HasSuffix(r.Name, ".replication.throttled.replicas")
 				isConfig := image.ResourceType(r.ResourceType) != image.ResourceController // Otherwise the name can be that of a guardrail.
 				m.Record = mirrorstate.Restored(old, r)
-				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r) && m.Record != nil
+				// The new cluster draws its own history ID, so that no broker of the source follows it.
+				keep = (!isConfig || !obsolete) && !balancerstate.IsTransient(r) && !historyid.IsEntry(r) && m.Record != nil
 			}
 			if keep && !yield(m.Record) {
 				return
