@@ -47,7 +47,7 @@ func nodes(descriptions ...string) (all []settings.Node) {
 }
 
 // blockers returns the checks that block after the operator has confirmed the withheld values.
-func blockers(findings []settings.Finding) string {
+func blockers(findings []settings.Difference) string {
 	var checks []string
 	for _, f := range findings {
 		if f.Blocks && f.Check != settings.CheckWithheld {

@@ -110,7 +110,7 @@ func (o Balance) plan(model balance.Cluster) (*BalancePlan, error) {
 	result := balance.Plan(model, o.plannerOptions())
 	plan := &BalancePlan{Wanted: map[string]map[int32][]int32{}}
 	plan.Before, plan.After = loads(result, brokers)
-	for _, f := range result.Findings {
+	for _, f := range result.Violations {
 		if f.Goal == balance.ReplicationFactor || f.Goal == balance.Drain {
 			return nil, errors.New(f.Message)
 		}

@@ -49,7 +49,7 @@ func planDrain(model balance.Cluster, broker int32) (map[string]map[int32][]int3
 	}
 	plan := balance.Plan(model, balance.Options{Goals: []balance.Goal{balance.Drain}, DiskThreshold: fullDisk})
 	var obstacles []string
-	for _, f := range plan.Findings {
+	for _, f := range plan.Violations {
 		if f.Goal == balance.Drain {
 			obstacles = append(obstacles, f.Message)
 		}

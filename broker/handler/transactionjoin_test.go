@@ -20,7 +20,7 @@ type interrupted struct {
 	during func()
 }
 
-func (i *interrupted) Inquire(ctx context.Context, q txncore.Inquiry) []txncore.Finding {
+func (i *interrupted) Inquire(ctx context.Context, q txncore.Inquiry) []txncore.InquiryResult {
 	i.during()
 	return i.transactions.Inquire(ctx, q)
 }
@@ -49,17 +49,17 @@ func TestOffsetsAreRetriedIfTheLeaderChangesDuringAnInquiry(t *testing.T) {
 // answering is a coordinator with a fixed finding.
 type answering struct {
 	transactions
-	finding txncore.Finding
+	finding txncore.InquiryResult
 }
 
-func (a *answering) Inquire(context.Context, txncore.Inquiry) []txncore.Finding {
-	return []txncore.Finding{a.finding}
+func (a *answering) Inquire(context.Context, txncore.Inquiry) []txncore.InquiryResult {
+	return []txncore.InquiryResult{a.finding}
 }
 
 // Apache Kafka's coordinator may have committed a transaction without sending its marker, so only a coordinator that stores outcomes causes an abort.
 func TestHigherEpochAbortsOnlyIfTheCoordinatorHasNoDecision(t *testing.T) {
 	for unknown, wantFirst := range map[bool]kafka.Offset{true: 0, false: 2} {
-		w := newFixture(t, func(cfg *Config) { cfg.Transactions = &answering{finding: txncore.Finding{Unknown: unknown}} })
+		w := newFixture(t, func(cfg *Config) { cfg.Transactions = &answering{finding: txncore.InquiryResult{Unknown: unknown}} })
 		w.publish(topic("a"), partition("a", 0, self))
 		for epoch := range int16(2) {
 			b := batch.NewBuilder(batch.Compression{})

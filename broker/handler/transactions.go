@@ -22,8 +22,8 @@ type Transactions interface {
 	// them instead.
 	Join(context.Context, txncore.Add) []errcode.Code
 	// Inquire asks a transaction's coordinator about open transactions in partitions that this broker leads. Find responds to such a request.
-	Inquire(context.Context, txncore.Inquiry) []txncore.Finding
-	Find(context.Context, txncore.Inquiry) []txncore.Finding
+	Inquire(context.Context, txncore.Inquiry) []txncore.InquiryResult
+	Find(context.Context, txncore.Inquiry) []txncore.InquiryResult
 	// Resolve applies an operator's decision to a transaction whose records were lost from a partition of __transaction_state.
 	Resolve(context.Context, kafka.PartitionID, txncore.Resolve) errcode.Code
 }

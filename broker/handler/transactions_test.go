@@ -55,12 +55,12 @@ func (t *transactions) VerifyPartitions(_ context.Context, q txncore.Add) []errc
 	return slices.Repeat([]errcode.Code{t.receive(q)}, len(q.Partitions))
 }
 
-func (t *transactions) Inquire(ctx context.Context, q txncore.Inquiry) []txncore.Finding {
+func (t *transactions) Inquire(ctx context.Context, q txncore.Inquiry) []txncore.InquiryResult {
 	return t.Find(ctx, q)
 }
 
-func (t *transactions) Find(_ context.Context, q txncore.Inquiry) []txncore.Finding {
-	return slices.Repeat([]txncore.Finding{{Code: t.receive(q)}}, len(q.Reports))
+func (t *transactions) Find(_ context.Context, q txncore.Inquiry) []txncore.InquiryResult {
+	return slices.Repeat([]txncore.InquiryResult{{Code: t.receive(q)}}, len(q.Reports))
 }
 
 func (t *transactions) Resolve(_ context.Context, _ kafka.PartitionID, q txncore.Resolve) errcode.Code {

@@ -54,7 +54,7 @@ func BenchmarkPlan(b *testing.B) {
 				r = balance.Plan(c, balance.Options{})
 			}
 			b.ReportMetric(float64(len(r.Moves)), "moves")
-			b.ReportMetric(float64(len(r.Findings)), "findings")
+			b.ReportMetric(float64(len(r.Violations)), "findings")
 		})
 	}
 }
@@ -95,7 +95,7 @@ func reportBytes(b *testing.B, clusters []balance.Cluster, plans []balance.Resul
 	var impossible, worstDeviation float64
 	for i, c := range clusters {
 		plan, end := plans[i], evenEndState(c)
-		missesRacks := slices.ContainsFunc(plan.Findings, func(f balance.Finding) bool { return f.Goal == balance.RackPlacement })
+		missesRacks := slices.ContainsFunc(plan.Violations, func(f balance.Violation) bool { return f.Goal == balance.RackPlacement })
 		if missesRacks || deviation(plan.After, replicasOf) > end.Replicas+1e-9 || deviation(plan.After, leadersOf) > end.Leaders+1e-9 {
 			b.Fatalf("case %d: the plan violates the racks or leaves counts uneven: %+v", i, plan.After)
 		}

@@ -85,7 +85,7 @@
 //	traffic.go, exchange.go   the greedy search for NetworkTraffic
 //	refine.go, anneal.go      what the annealing may change, and the annealing itself
 //	objective.go              what the annealing minimizes
-//	findings.go               what remains wrong
+//	violations.go             what remains wrong
 //
 //kvorum:pure
 package balance

@@ -48,8 +48,8 @@ func TestIndivisibleHotTopicsCopyLittle(t *testing.T) {
 		c := h.cluster(0)
 		r := balance.Plan(c, balance.Options{})
 		bound, _ := balancetest.TightLowerBound(c, evenEndState(c))
-		if bytes := copied(r.Moves); bytes < bound || float64(bytes) > maxOverBound*float64(bound) || len(r.Findings) > 0 {
-			t.Errorf("%+v: the plan copies %d MiB, the lower bound is %d MiB, and the findings are %+v", h, bytes/mib, bound/mib, r.Findings)
+		if bytes := copied(r.Moves); bytes < bound || float64(bytes) > maxOverBound*float64(bound) || len(r.Violations) > 0 {
+			t.Errorf("%+v: the plan copies %d MiB, the lower bound is %d MiB, and the findings are %+v", h, bytes/mib, bound/mib, r.Violations)
 		}
 	}
 }
@@ -63,8 +63,8 @@ func TestQuietReplicasStayIfTrafficCannotBeEven(t *testing.T) {
 	}
 	r := balance.Plan(c, balance.Options{})
 	quiet := copied(slices.DeleteFunc(slices.Clone(r.Moves), func(m balance.Move) bool { return m.Topic == "hot" }))
-	if d := deviation(r.After, trafficOf); quiet > 2*gib || d > 0.25 || len(r.Findings) == 0 {
-		t.Errorf("the plan copies %d MiB of quiet replicas, traffic deviates by %.1f %%, and the findings are %+v", quiet/mib, 100*d, r.Findings)
+	if d := deviation(r.After, trafficOf); quiet > 2*gib || d > 0.25 || len(r.Violations) == 0 {
+		t.Errorf("the plan copies %d MiB of quiet replicas, traffic deviates by %.1f %%, and the findings are %+v", quiet/mib, 100*d, r.Violations)
 	}
 	if next := balance.Plan(execute(c, r.Moves), balance.Options{}); len(next.Moves) > 0 {
 		t.Errorf("the next plan has moves: %+v", next.Moves)
@@ -106,9 +106,9 @@ func TestErrorInOneRateStartsNoCopying(t *testing.T) {
 		if len(r.Moves) != wantMoves {
 			t.Errorf("with a deviation of %d %%: got %+v, want %d moves", deviation, r, wantMoves)
 		}
-		explained := slices.ContainsFunc(r.Findings, func(f balance.Finding) bool { return strings.Contains(f.Message, "no copying starts") })
+		explained := slices.ContainsFunc(r.Violations, func(f balance.Violation) bool { return strings.Contains(f.Message, "no copying starts") })
 		if explained != (wantMoves == 0) {
-			t.Errorf("with a deviation of %d %%: got the findings %+v", deviation, r.Findings)
+			t.Errorf("with a deviation of %d %%: got the findings %+v", deviation, r.Violations)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestPlanThatCopiesDoesNotStopJustOutsideTheTolerance(t *testing.T) {
 	for i := range rates {
 		rates[i] = slices.Concat(rates[i], make([]int64, 20))
 	}
-	if r := balance.Plan(singleReplicas(rates...), balance.Options{}); len(r.Moves) != 2 || len(r.Findings) > 0 {
-		t.Errorf("got the moves %+v and the findings %+v, want two moves and no finding", r.Moves, r.Findings)
+	if r := balance.Plan(singleReplicas(rates...), balance.Options{}); len(r.Moves) != 2 || len(r.Violations) > 0 {
+		t.Errorf("got the moves %+v and the findings %+v, want two moves and no finding", r.Moves, r.Violations)
 	}
 }

@@ -124,8 +124,8 @@ type Result struct {
 	Moves []Move
 	// Before and After have one entry per broker, sorted by ID. Reassignments in progress count as complete in both.
 	Before, After []Load
-	// Findings lists what remains wrong after all moves. Their number is proportional to the number of brokers, not of partitions.
-	Findings []Finding
+	// Violations lists what remains wrong after all moves. Their number is proportional to the number of brokers, not of partitions.
+	Violations []Violation
 	// Staged reports that planning again after these moves may yield more, for example because disk space is not used until the moves have freed it.
 	Staged bool
 }
@@ -152,26 +152,26 @@ type Load struct {
 	UnknownSizes, UnknownRates int
 }
 
-// FindingKind classifies a finding. Its value is stable.
-type FindingKind string
+// ViolationKind classifies a violation. Its value is stable.
+type ViolationKind string
 
-// The kinds of finding.
+// The kinds of violation.
 const (
-	TooFewRacks       FindingKind = "too-few-racks"       // a partition has most replicas in one rack, or none in its leader racks
-	RackUnavailable   FindingKind = "rack-unavailable"    // the brokers that would spread a partition better cannot receive a replica now
-	TooFewBrokers     FindingKind = "too-few-brokers"     // every broker that could receive a replica already has one
-	NoDiskSpace       FindingKind = "no-disk-space"       // no suitable broker has enough disk space
-	PartitionTooLarge FindingKind = "partition-too-large" // a single partition exceeds a broker's share of traffic
-	NoSource          FindingKind = "no-source"           // a partition has no live, in-sync leader to copy from
-	Uneven            FindingKind = "uneven"              // the plan leaves a broker outside the tolerance
+	TooFewRacks       ViolationKind = "too-few-racks"       // a partition has most replicas in one rack, or none in its leader racks
+	RackUnavailable   ViolationKind = "rack-unavailable"    // the brokers that would spread a partition better cannot receive a replica now
+	TooFewBrokers     ViolationKind = "too-few-brokers"     // every broker that could receive a replica already has one
+	NoDiskSpace       ViolationKind = "no-disk-space"       // no suitable broker has enough disk space
+	PartitionTooLarge ViolationKind = "partition-too-large" // a single partition exceeds a broker's share of traffic
+	NoSource          ViolationKind = "no-source"           // a partition has no live, in-sync leader to copy from
+	Uneven            ViolationKind = "uneven"              // the plan leaves a broker outside the tolerance
 )
 
-// Finding is a violation of a goal that the planner cannot fix.
-type Finding struct {
-	Kind   FindingKind
+// Violation is a goal that the planner cannot reach.
+type Violation struct {
+	Kind   ViolationKind
 	Goal   Goal
-	Broker int32 // -1 if the finding is not about one broker
-	// Partitions is the number of affected partitions, or 0 if the finding is about the broker as a whole. Topic and Partition name the first of them.
+	Broker int32 // -1 if the violation is not about one broker
+	// Partitions is the number of affected partitions, or 0 if the violation is about the broker as a whole. Topic and Partition name the first of them.
 	Partitions int
 	Topic      string
 	Partition  int32

@@ -27,7 +27,7 @@ func Plan(c Cluster, o Options) Result {
 	if planted.Is(planted.OscillateBalance) && s.pursues(ReplicaCount) {
 		s.moveRegardless()
 	}
-	r.Moves, r.After, r.Findings = s.moves(), slices.Clone(r.Before), s.findings()
+	r.Moves, r.After, r.Violations = s.moves(), slices.Clone(r.Before), s.violations()
 	if len(r.Moves) > 0 {
 		r.After = s.loads()
 		r.Staged = r.Staged || slices.ContainsFunc(s.brokers, (*broker).needsAnotherPlan)

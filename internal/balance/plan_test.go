@@ -25,7 +25,7 @@ func summary(r balance.Result) string {
 	for _, m := range r.Moves {
 		parts = append(parts, fmt.Sprint(m.Goal, " ", m.To))
 	}
-	for _, f := range r.Findings {
+	for _, f := range r.Violations {
 		parts = append(parts, fmt.Sprint(f.Goal, ": ", f.Kind))
 	}
 	return strings.Join(parts, ", ")
@@ -212,7 +212,7 @@ func TestTrafficDecisions(t *testing.T) {
 		hot       []int // the partitions with traffic; broker 1 leads the multiples of 3
 		rate      int64
 		wantMoves bool
-		want      balance.FindingKind
+		want      balance.ViolationKind
 	}{
 		{"leaders on one broker", []int{0, 3, 6}, 10 * mib, true, ""},
 		{"trivial traffic", []int{0, 3, 6}, 10 << 10, false, ""},
@@ -224,9 +224,9 @@ func TestTrafficDecisions(t *testing.T) {
 			withRates(cluster.Partitions[i:i+1], c.rate)
 		}
 		r := balance.Plan(cluster, balance.Options{})
-		var kind balance.FindingKind
-		if len(r.Findings) > 0 {
-			kind = r.Findings[0].Kind
+		var kind balance.ViolationKind
+		if len(r.Violations) > 0 {
+			kind = r.Violations[0].Kind
 		}
 		if len(r.Moves) > 0 != c.wantMoves || kind != c.want || deviation(r.After, leadersOf) > 0 || c.wantMoves && deviation(r.After, trafficOf) > 0 {
 			t.Errorf("%s: got %+v", c.name, r)
@@ -254,8 +254,8 @@ func TestUnequalRacksLimitTheShares(t *testing.T) {
 	for _, l := range r.After {
 		got = append(got, l.Replicas)
 	}
-	if want := []int{20, 30, 60, 20, 20, 30}; !slices.Equal(got, want) || len(r.Findings) > 0 {
-		t.Errorf("got replica counts %v and findings %+v, want %v and none", got, r.Findings, want)
+	if want := []int{20, 30, 60, 20, 20, 30}; !slices.Equal(got, want) || len(r.Violations) > 0 {
+		t.Errorf("got replica counts %v and findings %+v, want %v and none", got, r.Violations, want)
 	}
 }
 

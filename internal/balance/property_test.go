@@ -175,13 +175,13 @@ func TestViolationsAreReported(t *testing.T) {
 				}
 			}
 		}
-		for _, f := range r.Findings {
+		for _, f := range r.Violations {
 			if f.Goal == balance.Drain || f.Goal == balance.ReplicationFactor {
 				stranded -= f.Partitions
 			}
 		}
 		if stranded != 0 {
-			t.Fatalf("findings %+v miss %d replicas", r.Findings, stranded)
+			t.Fatalf("findings %+v miss %d replicas", r.Violations, stranded)
 		}
 	})
 }
@@ -194,11 +194,11 @@ func TestLowerGoalsKeepHigherGoals(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c, higher := anyCluster(t), balance.Options{Goals: goals[:rapid.IntRange(3, len(goals)).Draw(t, "goals")]}
 		first := balance.Plan(c, higher)
-		if c = execute(c, first.Moves); len(first.Findings) > 0 || first.Staged {
+		if c = execute(c, first.Moves); len(first.Violations) > 0 || first.Staged {
 			return
 		}
-		if r := balance.Plan(execute(c, balance.Plan(c, balance.Options{}).Moves), higher); len(r.Moves)+len(r.Findings) > 0 {
-			t.Fatalf("the higher goals need %+v and report %+v", r.Moves, r.Findings)
+		if r := balance.Plan(execute(c, balance.Plan(c, balance.Options{}).Moves), higher); len(r.Moves)+len(r.Violations) > 0 {
+			t.Fatalf("the higher goals need %+v and report %+v", r.Moves, r.Violations)
 		}
 	})
 }

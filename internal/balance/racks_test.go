@@ -118,8 +118,8 @@ func TestTwoRacksKeepTwoReplicasEach(t *testing.T) {
 		for _, l := range r.After {
 			got = append(got, l.Replicas)
 		}
-		if !slices.Equal(got, want) || len(r.Findings) > 0 {
-			t.Errorf("got replica counts %v and findings %+v, want %v and no findings", got, r.Findings, want)
+		if !slices.Equal(got, want) || len(r.Violations) > 0 {
+			t.Errorf("got replica counts %v and findings %+v, want %v and no findings", got, r.Violations, want)
 		}
 		c = execute(c, r.Moves)
 		for _, p := range c.Partitions {
@@ -150,8 +150,8 @@ func TestFindingsNameTheUnavailableBrokers(t *testing.T) {
 			b := &cluster.Brokers[i]
 			b.Cordoned, b.Draining = slices.Contains(c.cordoned, b.ID), b.ID == c.draining
 		}
-		found := balance.Plan(cluster, balance.Options{}).Findings
-		if !slices.ContainsFunc(found, func(f balance.Finding) bool { return strings.HasSuffix(f.Message, want) }) {
+		found := balance.Plan(cluster, balance.Options{}).Violations
+		if !slices.ContainsFunc(found, func(f balance.Violation) bool { return strings.HasSuffix(f.Message, want) }) {
 			t.Errorf("got %+v, want a message that ends with %q", found, want)
 		}
 	}

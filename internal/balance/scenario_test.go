@@ -139,7 +139,7 @@ func TestFewHotPartitions(t *testing.T) {
 			p.ProduceRate, p.FetchRate = mib, 30*mib
 			c.Partitions = append(c.Partitions, p)
 		}
-		if r := balance.Plan(jitter(c, random, 0.02), balance.Options{}); copied(r.Moves) != 3*gib || len(r.Findings) > 0 {
+		if r := balance.Plan(jitter(c, random, 0.02), balance.Options{}); copied(r.Moves) != 3*gib || len(r.Violations) > 0 {
 			t.Errorf("seed %d: got %+v", seed, r)
 		}
 	}
@@ -198,7 +198,7 @@ func TestFullDisksDoNotTradeReplicas(t *testing.T) {
 		c = execute(c, moves)
 		grow(c, 0.005)
 	}
-	if r := balance.Plan(c, balance.Options{}); len(left) == 0 || len(r.Moves) > 0 || r.Findings[0].Kind != balance.NoDiskSpace {
+	if r := balance.Plan(c, balance.Options{}); len(left) == 0 || len(r.Moves) > 0 || r.Violations[0].Kind != balance.NoDiskSpace {
 		t.Errorf("moved %d partitions, and got %+v once all disks were full", len(left), r)
 	}
 }

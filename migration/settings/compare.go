@@ -17,8 +17,8 @@ const (
 	conflictPrefix = "setting-conflict:"
 )
 
-// Finding is a difference, or a comparison that was not possible.
-type Finding struct {
+// Difference is a setting that differs, or that could not be compared.
+type Difference struct {
 	Check    string
 	Blocks   bool
 	Text, Do string
@@ -112,7 +112,7 @@ func (s Source) Lines(placeholder string) (lines []string) {
 
 // Check reports the settings that cannot carry over, and the settings in which a controller differs from the source. controllers is empty if the new
 // controllers are not running yet.
-func (s Source) Check(controllers []Node) []Finding {
+func (s Source) Check(controllers []Node) []Difference {
 	out := unreachable(s.Nodes, s.role())
 	if s.Migration == FromKRaft { // These errors come from a saved plan, and the old controllers must stay stopped.
 		for i := range out {
@@ -127,7 +127,7 @@ func (s Source) Check(controllers []Node) []Finding {
 		}
 		out = append(out, s.conflict(name, all)...)
 		if err := unsupported(name, all[0].Value); err != nil {
-			out = append(out, Finding{differsPrefix + name, true,
+			out = append(out, Difference{differsPrefix + name, true,
 				fmt.Sprintf("%s is %s, which kvorum controllers do not accept: %v", name, format(all[:1], s.role()), err),
 				"change the value, or accept the difference with --allow " + differsPrefix + name})
 			continue
@@ -144,10 +144,10 @@ func (s Source) Check(controllers []Node) []Finding {
 	return out
 }
 
-func unreachable(nodes []Node, role string) (out []Finding) {
+func unreachable(nodes []Node, role string) (out []Difference) {
 	for _, n := range nodes {
 		if n.Error != "" {
-			out = append(out, Finding{CheckComplete, true, fmt.Sprintf("cannot read the configs of %s %d: %s", role, n.ID, n.Error),
+			out = append(out, Difference{CheckComplete, true, fmt.Sprintf("cannot read the configs of %s %d: %s", role, n.ID, n.Error),
 				"check that the node is running and reachable from this host, and that the principal has DESCRIBE_CONFIGS on the cluster"})
 		}
 	}
@@ -155,7 +155,7 @@ func unreachable(nodes []Node, role string) (out []Finding) {
 }
 
 // conflict reports a setting for which no value on the controllers would match every source node.
-func (s Source) conflict(name string, all []variant) []Finding {
+func (s Source) conflict(name string, all []variant) []Difference {
 	text := fmt.Sprintf("%s is %s, but the active controller applies one value to the whole cluster", name, format(all, s.role()))
 	if shared := all[0].ClusterWide; shared != nil {
 		overrides := variants(s.Nodes, func(n Node) (Value, bool) {
@@ -168,12 +168,12 @@ func (s Source) conflict(name string, all []variant) []Finding {
 	} else if len(all) == 1 {
 		return nil
 	}
-	return []Finding{{conflictPrefix + name, true, text,
+	return []Difference{{conflictPrefix + name, true, text,
 		fmt.Sprintf("set the same value on every %s, or accept the difference with --allow %s%s", s.role(), conflictPrefix, name)}}
 }
 
 // compare reports the controllers that do not have the wanted value.
-func (s Source) compare(name string, want variant, controllers []Node) []Finding {
+func (s Source) compare(name string, want variant, controllers []Node) []Difference {
 	have := variants(controllers, func(n Node) (Value, bool) {
 		v, ok := n.Values[name]
 		if !ok { // Nodes list some configs only if they are set.
@@ -190,22 +190,22 @@ func (s Source) compare(name string, want variant, controllers []Node) []Finding
 		} else if want.Text == "" && !want.Set {
 			do = "remove " + name + " from"
 		}
-		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s, but %s", name, format([]variant{want}, s.role()), format(different, "controller")),
+		return []Difference{{differsPrefix + name, true, fmt.Sprintf("%s is %s, but %s", name, format([]variant{want}, s.role()), format(different, "controller")),
 			do + " the controllers' config files and restart them one at a time, or accept the difference with --allow " + differsPrefix + name}}
 	case len(have) > 1: // Only a withheld value matches several different values.
-		return []Finding{{differsPrefix + name, true, fmt.Sprintf("%s is %s", name, format(have, "controller")),
+		return []Difference{{differsPrefix + name, true, fmt.Sprintf("%s is %s", name, format(have, "controller")),
 			fmt.Sprintf("copy %s from the config file of %s %s to every controller", name, s.role(), want.nodes[0])}}
 	case name == tokenSecret && want.Withheld && len(have) > 0:
 		return compareTokenSecrets(controllers)
 	case want.Withheld || slices.ContainsFunc(controllers, func(n Node) bool { return n.Values[name].Withheld }):
-		return []Finding{withheld(name, have)}
+		return []Difference{withheld(name, have)}
 	}
 	return nil
 }
 
 // withheld returns the finding for a value that the operator has to compare. It blocks once there is a controller to compare with.
-func withheld(name string, have []variant) Finding {
-	f := Finding{CheckWithheld, len(have) > 0, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
+func withheld(name string, have []variant) Difference {
+	f := Difference{CheckWithheld, len(have) > 0, "DescribeConfigs withholds the value of " + name + ", so only its presence on the controllers is checked",
 		"check that the controllers' config files have exactly the same value, then pass --allow " + CheckWithheld}
 	if len(have) > 0 && !have[0].Withheld {
 		f.Text += "; it is " + format(have, "controller")
@@ -214,7 +214,7 @@ func withheld(name string, have []variant) Finding {
 }
 
 // compareTokenSecrets reports the controllers whose delegation token secret is set, but is not known to be the brokers' secret.
-func compareTokenSecrets(controllers []Node) (out []Finding) {
+func compareTokenSecrets(controllers []Node) (out []Difference) {
 	ids := map[tokenproof.Result][]string{}
 	for _, n := range controllers {
 		if n.Error == "" {
@@ -222,12 +222,12 @@ func compareTokenSecrets(controllers []Node) (out []Finding) {
 		}
 	}
 	if wrong := strings.Join(ids[tokenproof.Different], ", "); wrong != "" {
-		out = append(out, Finding{differsPrefix + tokenSecret, true,
+		out = append(out, Difference{differsPrefix + tokenSecret, true,
 			tokenSecret + " on controller " + wrong + " differs from the brokers' secret, so existing tokens cannot be renewed and new tokens cannot authenticate",
 			"copy " + tokenSecret + " from a broker's config file to the controllers' config files and restart them one at a time"})
 	}
 	if unknown := strings.Join(ids[tokenproof.NotCompared], ", "); unknown != "" {
-		out = append(out, Finding{CheckWithheld, true,
+		out = append(out, Difference{CheckWithheld, true,
 			tokenSecret + " on controller " + unknown + " was not compared, which requires a delegation token and a direct connection to a kvorum controller",
 			"create a token and repeat the command as its owner, with a profile that includes the brokers; or check that the config files have exactly the " +
 				"same value, then pass --allow " + CheckWithheld})

@@ -40,7 +40,7 @@ type evaluation struct {
 	repairs bool
 	// onlyVacates is true if unknown pins have limited the plan to the moves off lost and decommissioned brokers.
 	onlyVacates bool
-	findings    []balance.Finding
+	findings    []balance.Violation
 	brokers     []api.Broker
 	// replicas counts each broker's replicas, including those that a reassignment is adding or removing.
 	replicas map[kafka.BrokerID]int
@@ -98,7 +98,7 @@ func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 			"the plan only moves replicas off lost and decommissioned brokers, because the controller has loaded a recent metadata snapshot")
 	}
 	result := balance.Plan(cluster, options)
-	e.findings = result.Findings
+	e.findings = result.Violations
 	for _, m := range result.Moves {
 		if planned := t.plannedMove(m, loads); !drainOnly || t.stored.drains(&planned.Move) {
 			e.moves = append(e.moves, planned)

@@ -108,7 +108,7 @@ func (v *View) blocked(nowMs int64, id kafka.BrokerID) string {
 		slices.ContainsFunc(v.evaluation.moves, func(m *plannedMove) bool { return removes(&m.Move, id) }) {
 		return ""
 	}
-	if i := slices.IndexFunc(v.evaluation.findings, func(f balance.Finding) bool { return f.Broker == int32(id) && f.Goal == balance.Drain }); i >= 0 {
+	if i := slices.IndexFunc(v.evaluation.findings, func(f balance.Violation) bool { return f.Broker == int32(id) && f.Goal == balance.Drain }); i >= 0 {
 		return v.evaluation.findings[i].Message
 	}
 	if n := v.evaluation.heldBack[id]; n > 0 {

@@ -48,11 +48,11 @@ func (v *View) Status(nowMs int64, planMoves int) api.Status {
 }
 
 // findings returns the findings of the evaluation. During a restart or maintenance, it omits the findings on load, because an uneven load is expected then.
-func (v *View) findings() []balance.Finding {
+func (v *View) findings() []balance.Violation {
 	if !slices.ContainsFunc(v.holds, func(h api.Hold) bool { return h.Kind == api.HoldRestart || h.Kind == api.HoldMaintenance }) {
 		return v.evaluation.findings
 	}
-	return slices.DeleteFunc(slices.Clone(v.evaluation.findings), func(f balance.Finding) bool { return !isUrgent(f.Goal) })
+	return slices.DeleteFunc(slices.Clone(v.evaluation.findings), func(f balance.Violation) bool { return !isUrgent(f.Goal) })
 }
 
 func (v *View) state() api.State {

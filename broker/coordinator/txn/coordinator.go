@@ -153,10 +153,10 @@ func (c *Coordinator) VerifyPartitions(ctx context.Context, q core.Add) []errcod
 }
 
 // Find responds to a leader's inquiry about open transactions.
-func (c *Coordinator) Find(ctx context.Context, q core.Inquiry) []core.Finding {
-	findings, code := read(ctx, c, q.TransactionalID, func(s logcore.State) []core.Finding { return core.Find(s, q) })
+func (c *Coordinator) Find(ctx context.Context, q core.Inquiry) []core.InquiryResult {
+	findings, code := read(ctx, c, q.TransactionalID, func(s logcore.State) []core.InquiryResult { return core.Find(s, q) })
 	if code != errcode.None {
-		findings = slices.Repeat([]core.Finding{{Code: code}}, len(q.Reports))
+		findings = slices.Repeat([]core.InquiryResult{{Code: code}}, len(q.Reports))
 	}
 	return findings
 }

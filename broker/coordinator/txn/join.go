@@ -27,8 +27,8 @@ const (
 // addRequest is the part of an AddPartitionsToTxn request that concerns one transaction.
 type addRequest struct {
 	core.Add
-	reports  []core.Report  // one per partition for an inquiry, otherwise nil
-	findings []core.Finding // one per partition, set from the response
+	reports  []core.Report        // one per partition for an inquiry, otherwise nil
+	findings []core.InquiryResult // one per partition, set from the response
 }
 
 // Join checks with a transaction's coordinator, which may be another broker, that partitions led by this broker belong to the transaction. With
@@ -43,19 +43,19 @@ func (c *Coordinator) Join(ctx context.Context, q core.Add) []errcode.Code {
 }
 
 // Inquire asks a transaction's coordinator about transactions that are open in partitions led by this broker. It returns one finding per report.
-func (c *Coordinator) Inquire(ctx context.Context, q core.Inquiry) []core.Finding {
+func (c *Coordinator) Inquire(ctx context.Context, q core.Inquiry) []core.InquiryResult {
 	return c.ask(ctx, q.Verification(), q.Reports)
 }
 
 // ask sends a request to the coordinator, and retries it for a short time.
-func (c *Coordinator) ask(ctx context.Context, q core.Add, reports []core.Report) []core.Finding {
+func (c *Coordinator) ask(ctx context.Context, q core.Add, reports []core.Report) []core.InquiryResult {
 	start := time.Now()
 	for backoff := joinInitialBackoff; ; backoff = min(backoff+backoff/2, joinMaxBackoff) {
 		findings, moved := c.join(ctx, q, reports)
 		if moved {
 			start = time.Now()
 		}
-		retry := moved || slices.ContainsFunc(findings, func(f core.Finding) bool {
+		retry := moved || slices.ContainsFunc(findings, func(f core.InquiryResult) bool {
 			return q.Version >= 2 && f.Code == errcode.ConcurrentTransactions || takingOver(f.Code)
 		})
 		if !retry || time.Since(start) >= joinRetryTimeout || !clock.Sleep(ctx, backoff) {
@@ -70,9 +70,9 @@ func takingOver(code errcode.Code) bool {
 }
 
 // join makes one attempt. moved is true if the attempt was abandoned because the coordinator changed.
-func (c *Coordinator) join(ctx context.Context, q core.Add, reports []core.Report) (findings []core.Finding, moved bool) {
-	all := func(code errcode.Code) []core.Finding {
-		return slices.Repeat([]core.Finding{{Code: code}}, len(q.Partitions))
+func (c *Coordinator) join(ctx context.Context, q core.Add, reports []core.Report) (findings []core.InquiryResult, moved bool) {
+	all := func(code errcode.Code) []core.InquiryResult {
+		return slices.Repeat([]core.InquiryResult{{Code: code}}, len(q.Partitions))
 	}
 	p, err := c.PartitionOf(q.TransactionalID)
 	if err != nil {
@@ -86,7 +86,7 @@ func (c *Coordinator) join(ctx context.Context, q core.Add, reports []core.Repor
 		return c.Find(ctx, core.Inquiry{TransactionalID: q.TransactionalID, Producer: q.Producer, Reports: reports}), false
 	case leader == c.cfg.Self && q.Version < 2:
 		for _, code := range c.VerifyPartitions(ctx, q) {
-			findings = append(findings, core.Finding{Code: code})
+			findings = append(findings, core.InquiryResult{Code: code})
 		}
 		return findings, false
 	case leader == c.cfg.Self:
@@ -139,7 +139,7 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 		}
 	}
 	for _, q := range adds {
-		q.findings = make([]core.Finding, len(q.Partitions))
+		q.findings = make([]core.InquiryResult, len(q.Partitions))
 		for i, p := range q.Partitions {
 			code, ok := results[resultKey{q.TransactionalID, p}]
 			switch {
@@ -149,7 +149,7 @@ func sendAddPartitions(ctx context.Context, conn batcher.Link, adds []*addReques
 				code = errcode.CoordinatorNotAvailable
 			}
 			found, answered := outcomes[q.TransactionalID][p]
-			q.findings[i] = core.Finding{Code: code, Outcome: found.Outcome, Unknown: !answered}
+			q.findings[i] = core.InquiryResult{Code: code, Outcome: found.Outcome, Unknown: !answered}
 		}
 	}
 	return nil

@@ -106,7 +106,7 @@ func TestInquiryThatTheCoordinatorIgnores(t *testing.T) {
 		_, o, other := startTwoBrokers(t, map[string]kafka.BrokerID{"a": 1, Topic: 1})
 		q := core.Inquiry{TransactionalID: "x", Producer: beginTxn(t, o, "x", "a"), Reports: []core.Report{{TopicPartition: kafka.TopicPartition{Topic: "a"}}}}
 		q.Reports[0].Epoch = q.Producer.Epoch - 1
-		for by, want := range map[*Coordinator]core.Finding{o: {}, other: {Unknown: true}} {
+		for by, want := range map[*Coordinator]core.InquiryResult{o: {}, other: {Unknown: true}} {
 			if got := by.Inquire(t.Context(), q)[0]; got != want {
 				t.Errorf("broker %d: got %+v, want %+v", by.cfg.Self, got, want)
 			}

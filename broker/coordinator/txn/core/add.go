@@ -58,8 +58,8 @@ func Verify(s logcore.State, q Add) []errcode.Code {
 }
 
 // Find returns a finding for each report of an inquiry. s must have been created by New.
-func Find(s logcore.State, q Inquiry) []Finding {
-	findings := make([]Finding, len(q.Reports))
+func Find(s logcore.State, q Inquiry) []InquiryResult {
+	findings := make([]InquiryResult, len(q.Reports))
 	e, known := s.(*state).entries.Get(q.TransactionalID)
 	for i, code := range verify(s, q.Verification()) {
 		findings[i].Code = code

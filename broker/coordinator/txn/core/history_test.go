@@ -80,10 +80,10 @@ func TestHistoryIsLimited(t *testing.T) {
 // Without a decision, the leader aborts an earlier epoch and continues the current one. It ends nothing if the coordinator has ignored the report.
 func TestSettleWithoutAnOutcome(t *testing.T) {
 	for epoch, want := range []Outcome{Undecided, Aborted} {
-		if got := (Finding{}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != want {
+		if got := (InquiryResult{}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != want {
 			t.Errorf("batch of epoch %d: got outcome %d, want %d", epoch, got, want)
 		}
-		if got := (Finding{Unknown: true}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != Undecided {
+		if got := (InquiryResult{Unknown: true}).Settle(openAt(0, 0, Undecided), int16(epoch)); got != Undecided {
 			t.Errorf("batch of epoch %d: got outcome %d for a transaction that may have been committed", epoch, got)
 		}
 	}

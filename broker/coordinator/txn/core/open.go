@@ -110,8 +110,8 @@ func (q Inquiry) Verification() Add {
 	return add
 }
 
-// Finding is the coordinator's response for one report of an Inquiry.
-type Finding struct {
+// InquiryResult is the coordinator's response for one report of an Inquiry.
+type InquiryResult struct {
 	// Code is the result of verifying that the partition is part of the producer's ongoing transaction.
 	Code errcode.Code
 	// Outcome is the coordinator's decision for the reported transaction.
@@ -122,7 +122,7 @@ type Finding struct {
 
 // Settle returns the outcome with which a leader ends the open transaction before it appends a batch of the given epoch. Undecided means that the
 // transaction stays open: the batch continues it, or is rejected with Code.
-func (f Finding) Settle(open Report, epoch int16) Outcome {
+func (f InquiryResult) Settle(open Report, epoch int16) Outcome {
 	// The coordinator verifies an epoch only after it has completed all earlier transactions, so no marker will come for this one.
 	if f.Outcome == Undecided && !f.Unknown && f.Code == errcode.None && open.Epoch < epoch {
 		return Aborted

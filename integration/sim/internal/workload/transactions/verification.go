@@ -95,7 +95,7 @@ func (v *verification) join() {
 func (v *verification) inquire(open txncore.Report) {
 	v.w.Event("open transaction verified")
 	by := v.add.Producer
-	var finding txncore.Finding
+	var finding txncore.InquiryResult
 	v.call(&txnRequest{read: func(s logcore.State) any {
 		finding = txncore.Find(s, txncore.Inquiry{TransactionalID: v.add.TransactionalID, Producer: by, Reports: []txncore.Report{open}})[0]
 		return txncore.Result{Code: finding.Code}

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// findingList collects findings, and merges the ones about partitions by kind, goal and broker.
-type findingList struct {
-	all []Finding
-	at  map[Finding]int // index in all, by a Finding that has only those three fields
-	// examples has the first partition of each finding in all.
+// violationList collects violations, and merges the ones about partitions by kind, goal and broker.
+type violationList struct {
+	all []Violation
+	at  map[Violation]int // index in all, by a Violation that has only those three fields
+	// examples has the first partition of each violation in all.
 	examples []example
 }
 
-// example is a replica that stands for all replicas of a finding.
+// example is a replica that stands for all replicas of a violation.
 type example struct {
 	partition *partition
 	replica   int
 }
 
-// addPartition counts a partition. The finding is about its i-th replica, or about an additional one if i is len(p.now).
-func (l *findingList) addPartition(kind FindingKind, goal Goal, broker int32, p *partition, i int) {
-	key := Finding{Kind: kind, Goal: goal, Broker: broker}
+// addPartition counts a partition. The violation is about its i-th replica, or about an additional one if i is len(p.now).
+func (l *violationList) addPartition(kind ViolationKind, goal Goal, broker int32, p *partition, i int) {
+	key := Violation{Kind: kind, Goal: goal, Broker: broker}
 	if _, ok := l.at[key]; !ok {
 		l.at[key], l.examples = len(l.all), append(l.examples, example{p, i})
-		l.all = append(l.all, Finding{Kind: kind, Goal: goal, Broker: broker, Topic: p.Topic, Partition: p.Index})
+		l.all = append(l.all, Violation{Kind: kind, Goal: goal, Broker: broker, Topic: p.Topic, Partition: p.Index})
 	}
 	l.all[l.at[key]].Partitions++
 }
 
-// findings returns the violations that remain in the planned state.
-func (s *state) findings() []Finding {
-	l := findingList{at: map[Finding]int{}}
+// violations returns the violations that remain in the planned state.
+func (s *state) violations() []Violation {
+	l := violationList{at: map[Violation]int{}}
 	leaving := s.newEvacuation()
 	for i := range s.partitions {
 		if p := &s.partitions[i]; !p.Frozen {
@@ -46,13 +46,13 @@ func (s *state) findings() []Finding {
 	for _, b := range s.brokers {
 		l.all = append(l.all, s.checkBroker(b)...)
 	}
-	slices.SortStableFunc(l.all, func(a, b Finding) int {
+	slices.SortStableFunc(l.all, func(a, b Violation) int {
 		return cmp.Or(cmp.Compare(slices.Index(executionOrder, a.Goal), slices.Index(executionOrder, b.Goal)), cmp.Compare(a.Broker, b.Broker))
 	})
 	return l.all
 }
 
-func (s *state) checkPartition(l *findingList, p *partition, leaving evacuation) {
+func (s *state) checkPartition(l *violationList, p *partition, leaving evacuation) {
 	for i, b := range p.now {
 		if why := leaving.causeFor(p, b); why != nil {
 			l.addPartition(s.obstacle(p, i), why.goal, b.ID, p, i)
@@ -62,7 +62,7 @@ func (s *state) checkPartition(l *findingList, p *partition, leaving evacuation)
 		l.addPartition(s.obstacle(p, len(p.now)), ReplicationFactor, -1, p, len(p.now))
 	}
 	if p.movable && len(s.racks) > 1 && s.pursues(RackPlacement) && p.mostCrowded() >= 0 {
-		// The best possible spread, such as 2+2, deserves a finding only if the loss of one rack would take most replicas offline.
+		// The best possible spread, such as 2+2, is a violation only if the loss of one rack would take most replicas offline.
 		if kind := s.rackObstacle(p); kind != TooFewRacks || p.hasMajorityRack() {
 			l.addPartition(kind, RackPlacement, -1, p, p.mostCrowded())
 		}
@@ -73,7 +73,7 @@ func (s *state) checkPartition(l *findingList, p *partition, leaving evacuation)
 }
 
 // obstacle returns why the i-th replica of p has no destination.
-func (s *state) obstacle(p *partition, i int) FindingKind {
+func (s *state) obstacle(p *partition, i int) ViolationKind {
 	if !p.hasSource {
 		return NoSource
 	}
@@ -91,7 +91,7 @@ func (s *state) obstacle(p *partition, i int) FindingKind {
 }
 
 // rackObstacle returns why replicas of p still share a rack.
-func (s *state) rackObstacle(p *partition) FindingKind {
+func (s *state) rackObstacle(p *partition) ViolationKind {
 	if !s.isMisplaced(p) {
 		if s.spreadsBetter(p, (*broker).stays) {
 			return RackUnavailable
@@ -106,7 +106,7 @@ func (s *state) rackObstacle(p *partition) FindingKind {
 	return Uneven
 }
 
-func partitionMessage(f Finding, explanation string) string {
+func partitionMessage(f Violation, explanation string) string {
 	subject := fmt.Sprintf("%s-%d", f.Topic, f.Partition)
 	if f.Partitions > 1 {
 		subject = fmt.Sprintf("%d partitions, such as %s,", f.Partitions, subject)
@@ -131,7 +131,7 @@ func partitionMessage(f Finding, explanation string) string {
 const maxNamedBrokers = 5
 
 // explain returns why a replica cannot be placed, and names the brokers that could receive it if they were available.
-func (s *state) explain(kind FindingKind, e example) string {
+func (s *state) explain(kind ViolationKind, e example) string {
 	p := e.partition
 	var ids []string
 	for _, b := range s.brokers {
@@ -154,7 +154,7 @@ func (s *state) explain(kind FindingKind, e example) string {
 }
 
 // obstacles explains why a partition cannot be placed, and what the operator can do.
-var obstacles = map[FindingKind]string{
+var obstacles = map[ViolationKind]string{
 	NoSource:        "there is no live, in-sync leader to copy from: start a broker that has the data",
 	TooFewBrokers:   "no other broker can receive a replica: add a broker, or lower the replication factor",
 	TooFewRacks:     "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
@@ -163,9 +163,9 @@ var obstacles = map[FindingKind]string{
 	Uneven:          "the brokers that share a rack are down, draining, cordoned or faulty: start, repair or uncordon them",
 }
 
-func (s *state) checkBroker(b *broker) (found []Finding) {
-	add := func(kind FindingKind, goal Goal, message string) {
-		found = append(found, Finding{Kind: kind, Goal: goal, Broker: b.ID, Message: message})
+func (s *state) checkBroker(b *broker) (found []Violation) {
+	add := func(kind ViolationKind, goal Goal, message string) {
+		found = append(found, Violation{Kind: kind, Goal: goal, Broker: b.ID, Message: message})
 	}
 	for i, d := range b.Dirs {
 		if !s.overThreshold(b, d) || !s.pursues(DiskUsage) {
@@ -186,16 +186,16 @@ func (s *state) checkBroker(b *broker) (found []Finding) {
 		add(Uneven, LeaderCount, b.describe(leaders)+"; no change of preferred leaders improves the balance")
 	}
 	if s.pursuesTraffic() && s.uneven(b, traffic) {
-		found = append(found, s.trafficFinding(b))
+		found = append(found, s.trafficViolation(b))
 	}
 	return found
 }
 
 func (s *state) pursuesTraffic() bool { return s.ratesKnown && s.pursues(NetworkTraffic) }
 
-// trafficFinding explains why b's traffic stays uneven. It names a replica that alone exceeds b's share of the traffic, if there is one.
-func (s *state) trafficFinding(b *broker) Finding {
-	f := Finding{Kind: Uneven, Goal: NetworkTraffic, Broker: b.ID, Message: b.describe(traffic) + "; the planner found no moves that improve the balance enough"}
+// trafficViolation explains why b's traffic stays uneven. It names a replica that alone exceeds b's share of the traffic, if there is one.
+func (s *state) trafficViolation(b *broker) Violation {
+	f := Violation{Kind: Uneven, Goal: NetworkTraffic, Broker: b.ID, Message: b.describe(traffic) + "; the planner found no moves that improve the balance enough"}
 	s.indexReplicas()
 	if !s.certainlyUneven(b) {
 		f.Message = b.describe(traffic) + "; an error in one busy partition's rate could explain the excess over the tolerance, so no copying starts for it"
