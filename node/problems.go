@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/internal/diskspace"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/protocol"
@@ -29,17 +30,31 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.divergedProblems()...)
 	all = append(all, c.dependencyProblems()...)
-	all = append(all, c.ctl.FollowerProblems()...)
+	all = append(all, c.ctl.SkewProblems()...)
 	all = append(all, c.disk.Problems(c.cfg.ID)...)
+	all = append(all, c.diskSpaceProblems()...)
 	return all
 }
 
 // relayedProblems returns the problems that a standby reports through the active controller. A combined node reports through its broker instead.
-func (c *controllerRole) relayedProblems() []problem.Problem {
+func (c *controllerRole) relayedProblems() ([]problem.Problem, bool) {
 	if c.monitoredBroker.Load() != nil {
+		return nil, false
+	}
+	return c.Problems(), true
+}
+
+// diskSpaceProblems reports the disk of a dedicated controller. A health check reads the disks of a combined node from its broker.
+func (c *controllerRole) diskSpaceProblems() []problem.Problem {
+	s := c.disk.Status()
+	if c.cfg.Broker != nil || s.State == diskspace.Enough && !s.Stalled {
 		return nil
 	}
-	return c.dependencyProblems()
+	free := fmt.Sprintf("%s of %s free", diskspace.Size(s.Free), diskspace.Size(s.Total))
+	if s.LowOnInodes() {
+		free = fmt.Sprintf("%d of %d inodes free", s.FreeFiles, s.Files)
+	}
+	return []problem.Problem{problem.ControllerLowOnSpace(int32(c.cfg.ID), free, s.Directory)}
 }
 
 // restoredProblems explains why a controller that runs on a copy of its metadata log does not vote.
@@ -78,5 +93,10 @@ func (c *controllerRole) describeProblems(_ context.Context, _ controller.Caller
 	if err != nil {
 		return protocol.Failure(r, err)
 	}
-	return protocol.ProblemsResponse(r, c.Problems())
+	if !c.ctl.State().Active {
+		return protocol.ProblemsResponse(r, c.Problems())
+	}
+	// The problems of the standbys are not among the node's own, because those also decide whether the node is ready.
+	relayed, relays := c.ctl.RelayedProblems()
+	return protocol.RelayedProblemsResponse(r, append(c.Problems(), relayed...), relays)
 }

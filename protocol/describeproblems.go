@@ -33,3 +33,22 @@ func ProblemsResponse(r *Request, problems []problem.Problem) kmsg.Response {
 	resp.Document = document
 	return resp
 }
+
+// ProblemRelays is the Data of the active controller's response. It lists the nodes that have fetched recently, so that a client can tell a standby
+// without problems from one whose problems are unknown.
+type ProblemRelays struct {
+	// Complete lists the standbys that relay all of their problems, and Partial all other nodes.
+	Complete []int32 `json:"complete,omitempty"`
+	Partial  []int32 `json:"partial,omitempty"`
+}
+
+// RelayedProblemsResponse is like ProblemsResponse, for a report that includes the problems of the standbys.
+func RelayedProblemsResponse(r *Request, problems []problem.Problem, relays ProblemRelays) kmsg.Response {
+	data, err := json.Marshal(relays)
+	if err != nil {
+		return Failure(r, err)
+	}
+	resp := ProblemsResponse(r, problems).(*DocumentResponse)
+	resp.Data = data
+	return resp
+}

@@ -15,6 +15,7 @@ const maxRelayedBytes = 16 << 10
 
 // SetRelayedProblems adds as many problems as fit to a Fetch request for the metadata log. It omits warnings first.
 func SetRelayedProblems(req *kmsg.FetchRequest, problems []problem.Problem) {
+	req.UnknownTags.Set(owntag.AllProblems, nil)
 	for problems = problem.Report(problems); len(problems) > 0; problems = problems[:len(problems)-1] {
 		if document, err := json.Marshal(problems); err == nil && len(document) <= maxRelayedBytes {
 			req.UnknownTags.Set(owntag.Problems, document)
@@ -30,4 +31,10 @@ func RelayedProblems(req *kmsg.FetchRequest) (problems []problem.Problem) {
 		return nil
 	}
 	return problem.Report(problems)
+}
+
+// RelaysAllProblems reports whether the sender of a Fetch request has called SetRelayedProblems with all of its problems. Release 0.10.0 relays only some.
+func RelaysAllProblems(req *kmsg.FetchRequest) bool {
+	_, ok := Tagged(&req.UnknownTags, owntag.AllProblems)
+	return ok
 }

@@ -44,11 +44,13 @@ type clockReport struct {
 	hasClock bool
 	skew     skew.Estimate
 	problems []problem.Problem
+	// complete is true if problems is not limited to some kinds.
+	complete bool
 }
 
 // record remembers the clock in another node's Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
 func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now time.Time) {
-	report := clockReport{received: now, problems: protocol.RelayedProblems(req)}
+	report := clockReport{received: now, problems: protocol.RelayedProblems(req), complete: protocol.RelaysAllProblems(req)}
 	report.nowMs, report.hasClock = protocol.WallClock(req)
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -210,7 +210,9 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 	req.MaxBytes = 1
 	req.UnknownTags.Set(owntag.RegularFetch, nil) // a broker in this process does not fetch separately
 	if c.relayed != nil {
-		protocol.SetRelayedProblems(req, c.relayed())
+		if problems, ok := c.relayed(); ok {
+			protocol.SetRelayedProblems(req, problems)
+		}
 	}
 	protocol.SetWallClock(req, time.Now().UnixMilli())
 	part := fetch.Add(req, fetch.MetadataLog)

@@ -75,7 +75,7 @@ type Controller struct {
 	contact ContactObserver
 	clocks  clockReports
 	// relayed returns the problems that this controller adds to its own fetches. It may be nil.
-	relayed func() []problem.Problem
+	relayed func() ([]problem.Problem, bool)
 
 	guardrails guardrailState
 

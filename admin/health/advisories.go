@@ -13,6 +13,7 @@ import (
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/internal/problem"
 	"kvorum/metadatalog/replication"
 )
 
@@ -78,13 +79,13 @@ func (h *Report) checkFewReplicas(topics kadm.TopicDetails, factor int) {
 		Of: OfPartitions, Problem: fmt.Sprint("replication factor ", factor), Partitions: partitions,
 		Meaning: "partitions of " + topicList(names) + " become unavailable if their broker stops, and lose their records if its disk fails",
 		Remedy:  "add replicas, and check default.replication.factor in server.properties for new topics",
-		Runbook: "docs/operate/reassignment.md#change-the-replication-factor",
+		Kind:    string(problem.LowReplicationFactor),
 	}
 	if factor > 1 {
 		f.Meaning = "while one broker is down, partitions of " + topicList(names) + " either reject writes with acks=all or store them on one disk"
 	}
 	f.Advice = []advice.Advice{{Step: advice.Replicate, Topic: f.topicsArgument(names), Replicas: replicas}}
-	h.Warnings = append(h.Warnings, f)
+	h.add(f)
 }
 
 // checkMinISR warns about the weak topics, which have min.insync.replicas=1 although they have three replicas. A
@@ -97,8 +98,8 @@ func (h *Report) checkMinISR(topics kadm.TopicDetails, weak []string, overridden
 		Of: OfPartitions, Problem: "min.insync.replicas=1 with three or more replicas",
 		Meaning: "if the followers are out of sync, a write with acks=all to " + topicList(weak) + " is acknowledged by one broker alone, " +
 			"and is lost with that broker's disk",
-		Remedy:  "set min.insync.replicas=2",
-		Runbook: "docs/operate/cluster.md#replication-defaults",
+		Remedy: "set min.insync.replicas=2",
+		Kind:   string(problem.LowMinISR),
 	}
 	var own []advice.Advice
 	for _, topic := range weak {
@@ -117,7 +118,7 @@ func (h *Report) checkMinISR(topics kadm.TopicDetails, weak []string, overridden
 		f.Remedy += fmt.Sprintf("; %d topics override the default, so check again for the rest", len(own))
 	}
 	f.Advice = append(f.Advice, own[:min(len(own), namedTopics)]...)
-	h.Warnings = append(h.Warnings, f)
+	h.add(f)
 }
 
 // checkEmptyBrokers warns about brokers without replicas in a cluster that has partitions.
@@ -137,12 +138,12 @@ func (h *Report) checkEmptyBrokers(topics kadm.TopicDetails) {
 		Of: OfBroker, Problem: "no partitions on broker " + commaList(empty), Partitions: []string{}, Brokers: empty,
 		Meaning: "the other brokers carry all of the load until partitions are reassigned to it",
 		Remedy:  "create topics or add partitions, because no broker has a replica to spare",
-		Runbook: "docs/operate/reassignment.md#add-a-broker",
+		Kind:    string(problem.BrokerEmpty),
 	}
 	if maximum > 1 {
 		f.Remedy, f.Advice = "rebalance the partitions, unless the broker is being decommissioned", []advice.Advice{{Step: advice.Rebalance}}
 	}
-	h.Warnings = append(h.Warnings, f)
+	h.add(f)
 }
 
 func topicList(names []string) string {

@@ -3,7 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
-	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -11,45 +11,43 @@ import (
 	"kvorum/admin/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/disklimit"
-	"kvorum/admin/internal/rawconfigs"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/problem"
 	"kvorum/protocol/errcode"
 )
 
-// checkDisks finds failed log directories and disks that are low on space. kvorum and Apache Kafka 3.3 or later report disk usage. A broker that
-// does not report it, or not to this client, causes no finding. offline lists the brokers with a failed log directory.
-func checkDisks(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) (all []Finding, offline []int32) {
-	found, failed := make([][]Finding, len(brokers)), make([]bool, len(brokers))
+// checkDisks finds failed log directories and disks that are low on space. kvorum and Apache Kafka 3.3 or later report disk usage. configs has the configs of
+// each broker. offline lists the brokers with a failed log directory.
+func (h *Report) checkDisks(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo, configs []map[string]string) (offline []int32) {
+	dirs, failed := make([][]kmsg.DescribeLogDirsResponseDir, len(brokers)), make([]error, len(brokers))
 	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
-		if b.State != cluster.BrokerUp {
-			return // checkBrokerStates reports it
-		}
-		dirs := conn.LogDirs(ctx, b.Address(), c.Access.Timeout, c.Access.ConnectOptions()...)
-		if len(dirs) == 0 {
-			return
-		}
-		limits := diskLimits(ctx, c, b)
-		for j := range dirs {
-			if f := diskFinding(b.ID, &dirs[j], limits); f != nil {
-				found[i] = append(found[i], *f)
-			}
-			failed[i] = failed[i] || dirs[j].ErrorCode != 0
+		if b.State == cluster.BrokerUp { // checkBrokerStates reports the others.
+			dirs[i], failed[i] = conn.LogDirs(ctx, b.Address(), c.Access.Timeout, c.Access.ConnectOptions()...)
 		}
 	})
-	for i, f := range found {
-		if all = append(all, f...); failed[i] {
-			offline = append(offline, brokers[i].ID)
+	for i, b := range brokers {
+		for j := range dirs[i] {
+			if f := diskFinding(b.ID, &dirs[i][j], diskLimits(configs[i])); f != nil {
+				h.add(*f)
+			}
+		}
+		if slices.ContainsFunc(dirs[i], func(d kmsg.DescribeLogDirsResponseDir) bool { return d.ErrorCode != 0 }) {
+			offline = append(offline, b.ID)
 		}
 	}
-	return all, offline
+	h.add(unknownOnBrokers(brokers, failed, "log directories", "a disk has failed or is low on space")...)
+	return offline
 }
 
-func diskLimits(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo) diskspace.Limits {
+// diskLimits returns the limits in a node's configs, and the defaults for those that it has not disclosed.
+func diskLimits(configs map[string]string) diskspace.Limits {
 	values := disklimit.Defaults()
-	reported := rawconfigs.ConfigsOf(ctx, c, b.ID, b.Address(), disklimit.MinFreeKey, disklimit.ReserveKey)
-	maps.DeleteFunc(reported, func(_, value string) bool { return config.HasPlaceholder(value) })
-	maps.Copy(values, reported)
+	for name := range values {
+		if value, ok := configs[name]; ok && !config.HasPlaceholder(value) {
+			values[name] = value
+		}
+	}
 	return disklimit.Parse(values)
 }
 
@@ -60,7 +58,7 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 			Of: OfBroker, Problem: fmt.Sprintf("log directory %s of broker %d is offline", d.Dir, broker), Partitions: []string{},
 			Meaning: "the replicas in this directory cannot be read or written",
 			Remedy:  "check the broker's log, repair or replace the disk, and restart the broker",
-			Runbook: "docs/operate/repair.md#broker-disk-failure",
+			Kind:    string(problem.LogDirOffline),
 		}
 	}
 	if !disklimit.Low(d, limits) {
@@ -72,7 +70,7 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 		Meaning: "the broker rejects produce requests, or will soon, and its follower replicas fall behind",
 		Remedy: "enlarge the disk or free up space: delete topics, records or other files, shorten retention, or reassign replicas; until then, move leadership " +
 			"to other brokers",
-		Advice:  []advice.Advice{{Step: advice.TrimTopics}, {Step: advice.MovePartitions}, {Step: advice.LeadElsewhere, Broker: broker}},
-		Runbook: "docs/operate/repair.md#broker-disk-full",
+		Advice: []advice.Advice{{Step: advice.TrimTopics}, {Step: advice.MovePartitions}, {Step: advice.LeadElsewhere, Broker: broker}},
+		Kind:   string(problem.BrokerDiskLow),
 	}
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,14 +14,15 @@ import (
 	"kvorum/admin/cluster"
 	"kvorum/admin/internal/conn"
 	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/problem"
 	"kvorum/protocol"
 	"kvorum/protocol/owntag"
 	"kvorum/protocol/rebalancelog"
 )
 
 // checkGroups returns warnings about groups that rebalance repeatedly and names the responsible member. Only kvorum brokers report this.
-func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) (warnings []Finding, timedOut bool) {
-	late := make([]bool, len(brokers))
+func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) (warnings []Finding, timedOut bool, err error) {
+	late, failed := make([]bool, len(brokers)), make([]error, len(brokers))
 	reported := make([][]rebalancelog.RebalanceLoop, len(brokers))
 	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		if b.State != cluster.BrokerUp {
@@ -33,10 +35,11 @@ func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerI
 		resp, err := c.Client.Broker(int(b.ID)).Request(ctx, req)
 		if err != nil {
 			late[i] = time.Since(start) >= conn.ResponseTimeout // franz-go can report its own timeout as a dead connection.
+			failed[i] = fmt.Errorf("broker %d: %w", b.ID, err)
 			return
 		}
 		if text, ok := protocol.Tagged(&resp.(*kmsg.ListGroupsResponse).UnknownTags, owntag.Rebalances); ok {
-			_ = jsondoc.Decode(text, &reported[i]) // an unreadable report is from a newer broker
+			failed[i] = jsondoc.Decode(text, &reported[i])
 		}
 	})
 	all := slices.Concat(reported...)
@@ -44,7 +47,7 @@ func checkGroups(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerI
 	for _, circle := range all {
 		warnings = append(warnings, rebalanceLoopFinding(&circle))
 	}
-	return warnings, slices.Contains(late, true)
+	return warnings, slices.Contains(late, true), cmp.Or(failed...)
 }
 
 func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {
@@ -52,8 +55,8 @@ func rebalanceLoopFinding(c *rebalancelog.RebalanceLoop) Finding {
 		Of: OfGroups, Problem: fmt.Sprintf("group %s is rebalancing repeatedly", c.Group), Partitions: []string{},
 		Meaning: fmt.Sprintf("%d rebalances since %s, %d of them caused by %s, which %s; consumption slows or stops during a rebalance",
 			c.Rebalances, time.UnixMilli(c.SinceMs).Format(time.TimeOnly), c.Blamed, c.Cause.MemberName(), c.Cause.Description()),
-		Advice:  []advice.Advice{{Step: advice.ShowRebalances}},
-		Runbook: "docs/operate/groups.md#troubleshooting-rebalances",
+		Advice: []advice.Advice{{Step: advice.ShowRebalances}},
+		Kind:   string(problem.RebalanceLoop),
 	}
 	switch {
 	case c.Cause.Why == rebalancelog.RebalanceTimeout, c.Cause.Why == rebalancelog.Left && (c.Returns || strings.Contains(c.Cause.Detail, "poll timeout")):

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,8 +15,11 @@ import (
 	"kvorum/admin/cluster"
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
+	"kvorum/admin/internal/disklimit"
+	"kvorum/admin/internal/rawconfigs"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/admin/reassign"
+	"kvorum/internal/problem"
 )
 
 // Report is the result of a cluster health check.
@@ -52,15 +56,34 @@ type Finding struct {
 	// Brokers are the brokers involved, such as the replicas that offline partitions wait for.
 	Brokers []int32 `json:"brokers,omitempty"`
 
-	// The remaining fields are set for conditions that nodes report themselves. Kind is a stable name such as "log-lost",
-	// and ReportedBy lists the nodes that report it.
-	Kind       string  `json:"kind,omitempty"`
+	// Kind is the stable name of the condition, such as "log-lost" or "under-replicated".
+	Kind string `json:"kind,omitempty"`
+	// ReportedBy lists the nodes that report the condition. It is empty if the health check has observed the condition itself.
 	ReportedBy []int32 `json:"reported_by,omitempty"`
 	// OmittedPartitions counts the affected partitions that did not fit in a node's report.
 	OmittedPartitions int `json:"omitted_partitions,omitempty"`
 
 	certificate certificate // the affected certificate, if any
 	degraded    bool        // a node is down, behind or cut off, or its state is unknown
+	variant     problem.Case
+}
+
+// add lists findings that the check has observed itself. The catalog decides whether each one is a warning.
+func (h *Report) add(findings ...Finding) {
+	for _, f := range findings {
+		h.addAs(f, problem.Problem{Kind: problem.Kind(f.Kind), Case: f.variant})
+	}
+}
+
+// addAs lists a finding with the severity of p. It sets the runbook of p's kind, unless the circumstances have called for another one.
+func (h *Report) addAs(f Finding, p problem.Problem) {
+	f.Runbook = cmp.Or(f.Runbook, p.Kind.Runbook())
+	if p.Fails() {
+		h.Findings = append(h.Findings, f)
+		h.Healthy = false
+	} else {
+		h.Warnings = append(h.Warnings, f)
+	}
 }
 
 // Values of Finding.Of.
@@ -79,15 +102,15 @@ const offlineProblem = "offline"
 var problems = []Finding{
 	{
 		Of: OfPartitions, Problem: "under min ISR", Meaning: "produce requests with acks=all are rejected",
-		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+		Kind: string(problem.UnderMinISR),
 	},
 	{
 		Of: OfPartitions, Problem: "at min ISR", Meaning: "if one more replica fails, produce requests with acks=all fail",
-		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+		Kind: string(problem.AtMinISR),
 	},
 	{
 		Of: OfPartitions, Problem: "under-replicated", Meaning: "a replica is lagging or offline, so the ISR is smaller than the replication factor",
-		Runbook: "docs/operate/runbooks.md#under-replicated-partitions",
+		Kind: string(problem.UnderReplicated),
 	},
 }
 
@@ -125,9 +148,10 @@ func Check(ctx context.Context, cl connection.Cluster) (*Report, error) {
 
 // inspect is Check once the brokers and the quorum are known. The list of findings starts with the given ones.
 func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo, quorum *quorumView, findings ...Finding) (*Report, error) {
-	h := &Report{Brokers: []int32{}, Missing: []int32{}, Findings: append([]Finding{}, findings...), Warnings: []Finding{}}
+	h := &Report{Brokers: []int32{}, Missing: []int32{}, Findings: []Finding{}, Warnings: []Finding{}}
+	h.add(findings...)
 	if quorum.finding != nil {
-		h.Findings = append(h.Findings, *quorum.finding)
+		h.add(*quorum.finding)
 	}
 	// The nodes are queried while the topics are, because both take long on a large cluster.
 	ctx, cancel := context.WithCancel(ctx)
@@ -142,7 +166,8 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 	}
 	topics := conn.TopicDetails(m.Topics)
 	needed, throttled, err := reassign.ReplicationConfigs(ctx, c, topics.Names())
-	if err != nil {
+	refused, _ := errors.AsType[*rawconfigs.RefusedError](err)
+	if err != nil && refused == nil {
 		return nil, err
 	}
 	adding := map[topicpart.Key]int{}
@@ -164,6 +189,9 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 		stoppedVoters: quorum.lagging,
 	})
 	h.checkPartitions(topics, needed, adding, nodes.failedDisks)
+	if refused != nil {
+		h.add(unknownTopicConfigs(refused, reassign.HasRates(ctx, c, h.Brokers)))
+	}
 	if quorum.active {
 		if err := h.checkLatentProblems(ctx, c, topics, throttled); err != nil {
 			return nil, err
@@ -183,21 +211,26 @@ func inspect(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo,
 	return h, nil
 }
 
-// checkCoordinators runs the checks of groups and transactions, which skip brokers that fail. A timeout that no other finding explains is a finding.
+// checkCoordinators runs the checks of groups and transactions. It reports that their result is unknown only if no other finding explains that.
 func (h *Report) checkCoordinators(ctx context.Context, c *conn.Cluster, topics kadm.TopicDetails, brokers []cluster.BrokerInfo) {
 	ctx, cancel := c.Within(ctx)
 	defer cancel()
 	var checking sync.WaitGroup
-	checking.Go(func() { h.checkTransactions(ctx, c, topics) })
-	warnings, timedOut := checkGroups(ctx, c, brokers)
+	var transactionsErr error
+	checking.Go(func() { transactionsErr = h.checkTransactions(ctx, c, topics) })
+	loops, timedOut, groupsErr := checkGroups(ctx, c, brokers)
 	checking.Wait()
-	h.Warnings = append(h.Warnings, warnings...)
-	if (timedOut || ctx.Err() != nil) && len(h.Findings) == 0 {
-		h.Findings = append(h.Findings, Finding{
-			Of: OfGroups, Problem: "the check of groups and transactions timed out", Partitions: []string{},
+	h.add(loops...)
+	switch {
+	case len(h.Findings) > 0:
+	case timedOut || ctx.Err() != nil:
+		h.add(Finding{
+			Kind: string(problem.CheckUnknown), Of: OfGroups, Problem: "the check of groups and transactions timed out", Partitions: []string{},
 			Meaning: "a broker is overloaded, or has failed during this check", Remedy: "repeat the check, with a longer timeout if the cluster is large",
-			Runbook: "docs/operate/runbooks.md#incomplete-health-check",
 		})
+	default:
+		h.addUnknownWarnings(OfGroups, "the groups could not be checked", "a group is rebalancing repeatedly", groupsErr)
+		h.addUnknownWarnings(OfTransactions, "the transactions could not be checked", "a transaction blocks read_committed consumers", transactionsErr)
 	}
 }
 
@@ -229,11 +262,26 @@ func checkNodes(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerIn
 	controllers := quorum.dedicatedControllers(brokers)
 	var reporting sync.WaitGroup
 	reporting.Go(func() { n.reports = collectProblems(ctx, c, brokers, controllers, quorum) })
-	n.Findings, n.failedDisks = checkDisks(ctx, c, brokers)
-	n.Findings = append(n.Findings, checkControllerDisks(ctx, c, controllers)...)
-	n.checkSecurity(ctx, c, brokers, controllers)
+	configs := n.readConfigs(ctx, c, brokers)
+	n.failedDisks = n.checkDisks(ctx, c, brokers, configs)
+	n.add(checkControllerDisks(ctx, c, controllers)...)
+	n.checkOpenPorts(brokers, configs)
+	n.checkCertificates(ctx, c, slices.Concat(brokers, controllers))
 	reporting.Wait()
 	return n
+}
+
+// readConfigs returns the configs that the checks need from each broker that is up.
+func (h *Report) readConfigs(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) []map[string]string {
+	configs, failed := make([]map[string]string, len(brokers)), make([]error, len(brokers))
+	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
+		if b.State == cluster.BrokerUp {
+			configs[i], failed[i] = rawconfigs.DescribeBroker(ctx, c, b.ID, b.Address(), disklimit.MinFreeKey, disklimit.ReserveKey, "authorizer.class.name",
+				"allow.everyone.if.no.acl.found", "super.users", "listeners", "listener.security.protocol.map")
+		}
+	})
+	h.add(unknownOnBrokers(brokers, failed, "configs", "a disk is below its configured limits, or a listener bypasses the authorizer")...)
+	return configs
 }
 
 // partitionsWhere returns the partitions for which keep returns true, sorted by topic and ID. It calls keep once for each partition. Sorting only the
@@ -286,7 +334,7 @@ func (h *Report) checkPartitions(topics kadm.TopicDetails, needed map[string]int
 			f := problems[i]
 			f.Partitions, f.Remedy = partitions, h.replicaRemedy(lacking[i], offline)
 			f.Advice = []advice.Advice{{Step: advice.ShowReplicas, Topic: partitions[0][:strings.LastIndexByte(partitions[0], '-')]}}
-			h.Findings = append(h.Findings, f)
+			h.add(f)
 		}
 	}
 }

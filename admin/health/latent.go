@@ -16,6 +16,7 @@ import (
 	"kvorum/admin/reassign"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 )
 
 // OfGroups is the Finding.Of value for findings about group coordinators.
@@ -28,12 +29,12 @@ func (h *Report) checkLatentProblems(ctx context.Context, c *conn.Cluster, topic
 		return err
 	}
 	if len(throttled) > 0 {
-		h.Findings = append(h.Findings, Finding{
+		h.add(Finding{
 			Of: OfPartitions, Problem: "throttled and not moving", Partitions: throttled,
 			Meaning: "a replica that falls behind catches up only at the throttled rate, and may never catch up",
 			Remedy:  "remove the replication throttle unless it is intentional",
 			Advice:  []advice.Advice{{Step: advice.EndThrottle}},
-			Runbook: "docs/operate/runbooks.md#leftover-throttle",
+			Kind:    string(problem.LeftoverThrottle),
 		})
 	}
 	if _, exists := topics[kafka.OffsetsTopic]; exists || len(h.Brokers) == 0 {
@@ -46,12 +47,12 @@ func (h *Report) checkLatentProblems(ctx context.Context, c *conn.Cluster, topic
 	for _, f := range configs {
 		wanted, _ := strconv.Atoi(f.Value)
 		if have := len(h.Brokers) + len(h.Missing); f.Key == "offsets.topic.replication.factor" && wanted > have {
-			h.Findings = append(h.Findings, Finding{
+			h.add(Finding{
 				Of: OfGroups, Problem: "no consumer group can begin", Partitions: []string{},
 				Meaning: fmt.Sprintf("%s does not exist yet and cannot be created: its replication factor of %d exceeds the broker count of %d",
 					kafka.OffsetsTopic, wanted, have),
-				Remedy:  "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",
-				Runbook: "docs/operate/cluster.md#replication-defaults",
+				Remedy: "start more brokers, or lower offsets.topic.replication.factor on all brokers to the broker count",
+				Kind:   string(problem.OffsetsTopicImpossible),
 			})
 		}
 	}

@@ -117,7 +117,7 @@ func (h *Report) checkOffline(topics kadm.TopicDetails, o *outage) {
 		g.partitions, g.topics = append(g.partitions, name), append(g.topics, p.Topic)
 	}
 	for _, g := range groups {
-		h.Findings = append(h.Findings, h.offlineFinding(g, o))
+		h.add(h.offlineFinding(g, o))
 	}
 }
 
@@ -137,7 +137,7 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	f := Finding{
 		Of: OfPartitions, Problem: offlineProblem, Partitions: g.partitions, Brokers: g.awaited,
 		Meaning: "these partitions have no leader and cannot be read or written", Remedy: h.replicaRemedy(g.awaited, o.failedDisks),
-		Runbook: "docs/operate/failover.md#offline-partitions",
+		Kind: string(problem.Offline),
 	}
 	names, elected := "broker "+commaList(g.awaited), "a reachable replica, which may be behind or empty"
 	switch {
@@ -163,7 +163,7 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 	case !g.electable:
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
 			"start the brokers with empty disks and check again"
-		f.Runbook = "docs/operate/runbooks.md#node-down"
+		f.Runbook = problem.BrokerDown.Runbook()
 	default:
 		switch {
 		case g.unreported:

@@ -6,17 +6,22 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"kvorum/admin/cluster"
 	"kvorum/admin/internal/conn"
+	"kvorum/internal/clock"
 	"kvorum/internal/problem"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 	"kvorum/security/expiry"
 )
 
-// forwardAttempts is the number of brokers through which a health check tries to reach the active controller.
-const forwardAttempts = 3
+const (
+	// forwardAttempts is the number of brokers through which a health check tries to reach the active controller.
+	forwardAttempts = 3
+	// relayAttempts and relayPause give the standbys two seconds to report to a controller that has just become active.
+	relayAttempts, relayPause = 10, 200 * time.Millisecond
+)
 
 // nodeReport is the outcome of DescribeProblems for one node. A node that does not know the request has an empty one.
 type nodeReport struct {
@@ -24,15 +29,19 @@ type nodeReport struct {
 	controller bool // the request was meant for a controller, not for a broker
 	problems   []problem.Problem
 	err        error
+	variant    problem.Case // qualifies err
 }
 
-// collectProblems requests the problems of every broker that responds, of every dedicated controller that this client
-// can reach, and, through a broker, of the active controller.
+// collectProblems requests the problems of every broker that responds, and of the controllers. On a secured cluster, a dedicated controller usually rejects
+// this client. The standbys therefore relay their problems to the active controller, which the brokers can reach.
 func collectProblems(ctx context.Context, c *conn.Cluster, brokers, controllers []cluster.BrokerInfo, quorum *quorumView) []nodeReport {
 	fromBrokers, fromControllers := make([]nodeReport, len(brokers)), make([]nodeReport, len(controllers))
 	var direct sync.WaitGroup
 	direct.Go(func() {
-		conn.EachBroker(controllers, func(i int, b *cluster.BrokerInfo) { fromControllers[i] = dedicatedControllerReport(ctx, c, b) })
+		conn.EachBroker(controllers, func(i int, b *cluster.BrokerInfo) {
+			fromControllers[i] = nodeReport{node: b.ID, controller: true}
+			fromControllers[i].problems, fromControllers[i].err = c.Access.ControllerProblems(ctx, b.Address())
+		})
 	})
 	serving := make([]bool, len(brokers))
 	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
@@ -50,26 +59,38 @@ func collectProblems(ctx context.Context, c *conn.Cluster, brokers, controllers 
 			forwarders = append(forwarders, b.Address())
 		}
 	}
-	active := nodeReport{node: quorum.leader, controller: true}
-	active.problems, active.err = conn.Hedge[[]problem.Problem]{
-		Attempts: min(len(forwarders), forwardAttempts),
-		Send: func(ctx context.Context, i int) ([]problem.Problem, error) {
-			return c.Access.DescribeProblems(ctx, forwarders[i], protocol.ProblemsQuery{ActiveController: true})
-		},
-	}.Run(ctx)
+	active, err := activeControllerProblems(ctx, c, forwarders)
 	direct.Wait()
-	return slices.Concat(fromBrokers, fromControllers, []nodeReport{active})
+	// A controller that this client has not reached needs no finding if its problems were relayed, or if another finding already explains the gap.
+	accounted := func(r nodeReport) bool {
+		return r.err == nil || err != nil || !quorum.reportsProblems || slices.Contains(quorum.lagging, fmt.Sprint(r.node)) ||
+			len(forwarders) > 0 && r.node == quorum.leader || active.Relays != nil && slices.Contains(active.Relays.Complete, r.node)
+	}
+	cannotRelay := func(r nodeReport) bool { return active.Relays == nil || slices.Contains(active.Relays.Partial, r.node) }
+	for range relayAttempts {
+		if !slices.ContainsFunc(fromControllers, func(r nodeReport) bool { return !accounted(r) && !cannotRelay(r) }) || !clock.Sleep(ctx, relayPause) {
+			break
+		}
+		active, err = activeControllerProblems(ctx, c, forwarders)
+	}
+	for i, r := range fromControllers {
+		if accounted(r) {
+			fromControllers[i].err = nil
+		} else if cannotRelay(r) {
+			fromControllers[i].variant = problem.NotRelayed
+		}
+	}
+	return slices.Concat(fromBrokers, fromControllers, []nodeReport{{node: quorum.leader, controller: true, problems: active.Problems, err: err}})
 }
 
-// dedicatedControllerReport requests a dedicated controller's problems. The report is empty if the controller rejects this client, as is usual on a
-// secured cluster.
-func dedicatedControllerReport(ctx context.Context, c *conn.Cluster, controller *cluster.BrokerInfo) nodeReport {
-	r := nodeReport{node: controller.ID, controller: true}
-	r.problems, r.err = c.Access.ControllerProblems(ctx, controller.Address())
-	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
-		r.err = nil
-	}
-	return r
+// activeControllerProblems requests the active controller's report through the first of the brokers that succeeds. It is empty if there are no brokers.
+func activeControllerProblems(ctx context.Context, c *conn.Cluster, brokers []string) (conn.ProblemReport, error) {
+	return conn.Hedge[conn.ProblemReport]{
+		Attempts: min(len(brokers), forwardAttempts),
+		Send: func(ctx context.Context, i int) (conn.ProblemReport, error) {
+			return c.Access.ProblemReport(ctx, brokers[i], protocol.ProblemsQuery{ActiveController: true})
+		},
+	}.Run(ctx)
 }
 
 // addReports adds a finding or warning for each distinct problem, and a finding for each node that failed to report.
@@ -77,14 +98,17 @@ func (h *Report) addReports(reports []nodeReport) {
 	var all []problem.Problem
 	for _, r := range reports {
 		if all = append(all, r.problems...); r.err != nil {
-			h.Findings = append(h.Findings, r.failure())
+			h.add(r.failure())
 		}
 	}
 	for _, p := range problem.Merge(all) {
+		sameDisk := func(f Finding) bool { return f.Kind == string(p.Kind) && slices.Equal(f.Brokers, p.Brokers) }
+		if p.Kind == problem.ControllerDiskLow && slices.ContainsFunc(h.Findings, sameDisk) {
+			continue // Each measurement has other figures.
+		}
 		f := Finding{
 			Of: OfBroker, Kind: string(p.Kind), Problem: p.Summary, Meaning: p.Impact, Remedy: p.Remedy,
 			Partitions: append([]string{}, p.Partitions...), OmittedPartitions: p.OmittedPartitions, Brokers: p.Brokers,
-			Runbook: p.Kind.Runbook(),
 		}
 		fromBroker := false
 		for _, r := range reports {
@@ -99,11 +123,8 @@ func (h *Report) addReports(reports []nodeReport) {
 			f.Of = OfMirrors
 		}
 		slices.Sort(f.ReportedBy)
-		if f.ReportedBy = slices.Compact(f.ReportedBy); !p.Fails() {
-			h.Warnings = append(h.Warnings, f)
-		} else {
-			h.Findings = append(h.Findings, f)
-		}
+		f.ReportedBy = slices.Compact(f.ReportedBy)
+		h.addAs(f, p)
 	}
 	h.explainCertificates()
 }
@@ -113,7 +134,7 @@ func (h *Report) addReports(reports []nodeReport) {
 func concernsControllers(p *problem.Problem, fromBroker bool) bool {
 	switch p.Kind {
 	case problem.ControllerStorageLost, problem.ControllerRestored, problem.ControllersDiverged, problem.RaftCertificateUntrusted,
-		problem.GuardrailNotEnforced:
+		problem.GuardrailNotEnforced, problem.ControllerDiskLow:
 		return true
 	case problem.CertificateExpiring, problem.CertificateInvalid:
 		return strings.Contains(p.Impact, expiry.Raft.Connections)
@@ -128,15 +149,10 @@ func (r *nodeReport) failure() Finding {
 	if r.controller {
 		of, role = OfControllers, "controller"
 	}
-	f := Finding{
-		Of: of, Problem: fmt.Sprintf("%s %d did not report its problems (%s)", role, r.node, conn.Reason(r.err)), Partitions: []string{},
-		degraded: true,
-		Meaning:  "this check is incomplete, because only the node itself can detect conditions such as a lost log",
-		Remedy:   "check again, and read the node's log if the error persists",
-		Runbook:  "docs/operate/runbooks.md#incomplete-health-check",
-	}
-	if errcode.CodeOf(r.err) == errcode.ClusterAuthorizationFailed {
-		f.Remedy = "run the check as a principal that has the DESCRIBE permission on the cluster"
+	f := unknown(of, fmt.Sprintf("%s %d did not report its problems", role, r.node), "the node has a condition that only it can detect, such as a lost log", r.err)
+	f.degraded, f.variant = true, r.variant
+	if r.variant == problem.NotRelayed {
+		f.Remedy = "complete the upgrade or the migration, after which the brokers relay the problems of all controllers; until then, read the controller's log"
 	}
 	return f
 }

@@ -20,7 +20,7 @@ import (
 
 // reportingBroker starts a listener that responds to DescribeProblems with report. If report is nil the listener does
 // not know the request, like Apache Kafka and earlier releases.
-func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery) ([]problem.Problem, error)) cluster.BrokerInfo {
+func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery) ([]problem.Problem, error), relays ...protocol.ProblemRelays) cluster.BrokerInfo {
 	t.Helper()
 	h := protocol.NewHandlers[listener.Handler](protocol.Broker)
 	if report != nil {
@@ -32,6 +32,9 @@ func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery)
 			problems, err := report(q)
 			if err != nil {
 				return listener.Reply(protocol.Failure(r.Request, err)), nil
+			}
+			if q.ActiveController && len(relays) > 0 {
+				return listener.Reply(protocol.RelayedProblemsResponse(r.Request, problems, relays[0])), nil
 			}
 			return listener.Reply(protocol.ProblemsResponse(r.Request, problems)), nil
 		})
@@ -107,5 +110,40 @@ func TestUnreachableActiveControllerIsAFindingOnlyIfItKnowsTheRequest(t *testing
 		if found := len(h.Findings) == 1 && strings.HasPrefix(h.Findings[0].Problem, "controller 9 did not report"); found != knows {
 			t.Errorf("the controller knows the request: %t; findings: %+v", knows, h.Findings)
 		}
+	}
+}
+
+func TestControllerThatRefusesTheCheckIsUnknownUnlessItsProblemsAreRelayed(t *testing.T) {
+	fine := func(protocol.ProblemsQuery) ([]problem.Problem, error) { return nil, nil }
+	standby := reportingBroker(t, 8, func(protocol.ProblemsQuery) ([]problem.Problem, error) {
+		return nil, errcode.ClusterAuthorizationFailed.Err()
+	})
+	for name, c := range map[string]struct {
+		broker             cluster.BrokerInfo
+		findings, warnings int
+	}{
+		"relayed":                        {reportingBroker(t, 1, fine, protocol.ProblemRelays{Complete: []int32{8}}), 0, 0},
+		"not relayed":                    {reportingBroker(t, 1, fine, protocol.ProblemRelays{Complete: []int32{7}}), 1, 0},
+		"a standby of 0.10.0":            {reportingBroker(t, 1, fine, protocol.ProblemRelays{Partial: []int32{8}}), 0, 1},
+		"an active controller of 0.10.0": {reportingBroker(t, 1, fine), 0, 1},
+		"an Apache Kafka broker":         {reportingBroker(t, 1, nil), 0, 1},
+	} {
+		client, h := &conn.Cluster{Access: conn.Access{Timeout: time.Minute}}, &Report{}
+		quorum := &quorumView{leader: 9, reportsProblems: true}
+		h.addReports(collectProblems(t.Context(), client, []cluster.BrokerInfo{c.broker}, []cluster.BrokerInfo{standby}, quorum))
+		other := func(f Finding) bool {
+			return f.Kind != string(problem.CheckUnknown) || !strings.HasPrefix(f.Problem, "controller 8 ")
+		}
+		if len(h.Findings) != c.findings || len(h.Warnings) != c.warnings || slices.ContainsFunc(slices.Concat(h.Findings, h.Warnings), other) {
+			t.Errorf("%s: got the findings %+v and the warnings %+v", name, h.Findings, h.Warnings)
+		}
+	}
+}
+
+func TestUndescribedLogDirectoriesAreUnknown(t *testing.T) {
+	c, h := &conn.Cluster{Access: conn.Access{Timeout: time.Minute}}, &Report{}
+	h.checkDisks(t.Context(), c, []cluster.BrokerInfo{reportingBroker(t, 1, nil)}, []map[string]string{nil})
+	if len(h.Findings) != 1 || h.Findings[0].Kind != string(problem.CheckUnknown) || h.Findings[0].Runbook != problem.CheckUnknown.Runbook() {
+		t.Errorf("got %+v", h.Findings)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"kvorum/admin/quorum"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/protocol"
 )
 
@@ -54,8 +55,14 @@ func inspectQuorum(ctx context.Context, c *conn.Cluster) quorumView {
 		return errors.As(err, new(*failure.NoController)) && (time.Since(start) < timeout || bootstrapFenced(ctx, c, described.Address))
 	}
 	found, cutOff := evaluateQuorum(described.Quorum, err), isolated()
-	if found.finding != nil && clock.Sleep(ctx, time.Until(recheck)) {
-		if found.active {
+	switch {
+	case found.finding == nil || denied(err):
+		recheck = time.Time{}
+	case err != nil && found.active && conn.WithoutQuorum(ctx, c.Bootstrap, access.ConnectOptions()...):
+		return quorumView{active: true} // Apache Kafka before 2.8 does not even serve DescribeCluster.
+	}
+	if !recheck.IsZero() && clock.Sleep(ctx, time.Until(recheck)) {
+		if err == nil {
 			access.Brokers = []string{described.Address}
 		}
 		described, err = access.QuorumThroughBrokers(ctx)
@@ -86,8 +93,7 @@ func quorumThrough(ctx context.Context, c *conn.Cluster, address string) quorumV
 	return evaluateQuorum(resp, err)
 }
 
-// evaluateQuorum evaluates the outcome of DescribeQuorum. Errors other than NoController, such as from a cluster that still uses ZooKeeper, are not
-// findings.
+// evaluateQuorum evaluates the outcome of DescribeQuorum. A cluster that still uses ZooKeeper has no quorum to check.
 func evaluateQuorum(resp *kmsg.DescribeQuorumResponse, err error) quorumView {
 	var none *failure.NoController
 	if errors.As(err, &none) {
@@ -96,15 +102,20 @@ func evaluateQuorum(resp *kmsg.DescribeQuorumResponse, err error) quorumView {
 			Meaning: "brokers keep serving with their last known metadata, but metadata cannot change, and partitions get no new leader if a broker fails",
 			Remedy:  "start a majority of the controllers. If they are running, check their logs for a full disk, an expired certificate or a network failure",
 			Advice:  []advice.Advice{{Step: advice.ShowControllers}},
-			Runbook: "docs/operate/repair.md#no-controller-is-active",
+			Kind:    string(problem.NoActiveController),
 		}
 		if none.Said != "" {
 			f.Problem += " (" + none.Said + ")"
 		}
 		return quorumView{finding: f}
 	}
-	if err != nil {
+	if errors.Is(err, failure.ErrOnZooKeeper) {
 		return quorumView{active: true}
+	}
+	if err != nil {
+		f := unknown(OfControllers, "no broker described the quorum", "a controller is active, down or has a problem", err)
+		f.degraded = true
+		return quorumView{active: true, finding: &f}
 	}
 	return viewOf(resp)
 }
@@ -129,7 +140,7 @@ func viewOf(resp *kmsg.DescribeQuorumResponse) quorumView {
 		Meaning: fmt.Sprintf("controller %d is active and %d of %d controllers are up to date; %s", status.Leader, current, len(status.Voters), margin),
 		Remedy:  "start the stopped controllers. If one is running, check its log and /health for a full disk or a network failure",
 		Advice:  []advice.Advice{{Step: advice.ShowQuorum}},
-		Runbook: "docs/operate/repair.md#controller-down",
+		Kind:    string(problem.ControllerDown),
 	}
 	return found
 }
@@ -172,7 +183,7 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 		if h.Missing = append(h.Missing, b.ID); b.State == cluster.BrokerFenced {
 			h.fenced = append(h.fenced, b.ID)
 		}
-		h.Findings = append(h.Findings, brokerFinding(&b, leads[b.ID], hosts[b.ID]))
+		h.add(brokerFinding(&b, leads[b.ID], hosts[b.ID]))
 		delete(hosts, b.ID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(hosts)) {
@@ -181,19 +192,19 @@ func (h *Report) checkBrokerStates(brokers []cluster.BrokerInfo, topics kadm.Top
 			Of: OfBroker, Problem: fmt.Sprintf("broker %d has replicas but is not registered", id), Partitions: hosts[id], degraded: true,
 			Meaning: "these partitions have fewer available replicas than their replication factor",
 			Remedy:  "start the broker, or start another one that can take over its replicas",
-			Runbook: "docs/operate/runbooks.md#node-down",
+			Kind:    string(problem.BrokerDown),
 		}
 		if widest <= len(h.Brokers) {
 			f.Remedy, f.Advice = "start the broker, or reassign its replicas", []advice.Advice{{Step: advice.EmptyBroker, Broker: id}}
 		}
-		h.Findings = append(h.Findings, f)
+		h.add(f)
 	}
 	slices.Sort(h.Missing)
 }
 
 func brokerFinding(b *cluster.BrokerInfo, leads, hosts []string) Finding {
 	f := Finding{Of: OfBroker, Partitions: hosts, Meaning: fmt.Sprintf("%d partitions are under-replicated", len(hosts)),
-		Remedy: "start the broker; if it is running, check its log", Runbook: "docs/operate/runbooks.md#node-down", degraded: len(hosts) > 0}
+		Remedy: "start the broker; if it is running, check its log", Kind: string(problem.BrokerDown), degraded: len(hosts) > 0}
 	if len(hosts) == 1 {
 		f.Meaning = "1 partition is under-replicated"
 	}
@@ -206,7 +217,7 @@ func brokerFinding(b *cluster.BrokerInfo, leads, hosts []string) Finding {
 	case cluster.BrokerFenced:
 		f.Problem = fmt.Sprintf("broker %d is running but fenced", b.ID)
 		f.Remedy = "wait if the broker has just started; otherwise check its log and /ready on its kvorum.metrics.listener to see what it is waiting for"
-		f.Runbook = "docs/operate/runbooks.md#fenced-broker"
+		f.Kind = string(problem.BrokerFenced)
 	default:
 		f.Problem = fmt.Sprintf("broker %d is down", b.ID)
 	}
@@ -230,6 +241,6 @@ func isolatedFinding(address string, brokers []cluster.BrokerInfo, leader int32)
 		Of: OfBroker, Problem: name + " cannot reach the active controller", Partitions: []string{}, degraded: true,
 		Meaning: fmt.Sprintf("other brokers reach controller %d, which is active; this broker serves outdated metadata and cannot forward changes", leader),
 		Remedy:  "check the broker's log and its network connection to the controllers; do not restart or recover the controllers",
-		Runbook: "docs/operate/runbooks.md#network-fault",
+		Kind:    string(problem.BrokerIsolated),
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"kvorum/internal/problem"
 )
 
-// unreliableMember lists the problems of a node that still counts as in sync or as a voter, but could not take over from another node.
-var unreliableMember = []problem.Kind{
+// lackingRedundancy lists the conditions of partitions that lack replicas, and those of a node that still counts as in sync or as a voter, but could not
+// take over from another node.
+var lackingRedundancy = []problem.Kind{
+	problem.Offline, problem.AwaitingReplicas, problem.UnderMinISR, problem.AtMinISR, problem.UnderReplicated,
 	problem.DiskStalled, problem.BrokerUnreachable, problem.LogCorrupt, problem.MetadataLogCorrupt, problem.MetadataDiverged, problem.ControllersDiverged,
 	problem.ControllerStorageLost, problem.ControllerRestored,
 }
@@ -18,7 +20,6 @@ var unreliableMember = []problem.Kind{
 // Unstable: RestartBlockers is exported only for kvorum's own packages.
 func RestartBlockers(h *Report) []Finding {
 	return slices.DeleteFunc(slices.Clone(h.Findings), func(f Finding) bool {
-		replicas := f.Of == OfPartitions && (f.Problem == offlineProblem || slices.ContainsFunc(problems, func(p Finding) bool { return p.Problem == f.Problem }))
-		return !f.degraded && !replicas && !slices.Contains(unreliableMember, problem.Kind(f.Kind))
+		return !f.degraded && !slices.Contains(lackingRedundancy, problem.Kind(f.Kind))
 	})
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -31,6 +32,7 @@ func TestOnlyMissingRedundancyBlocksARestart(t *testing.T) {
 		"no active controller": {func(h *Report) {
 			h.Findings = append(h.Findings, *evaluateQuorum(nil, &failure.NoController{}).finding)
 		}, true},
+		"an undescribed quorum":   {func(h *Report) { h.add(*evaluateQuorum(nil, errors.New("connection reset")).finding) }, true},
 		"a stopped broker":        {down(1, topics(1, 1, 2, 3)), true},
 		"a stalled disk":          {reported(problem.DiskStalled), true},
 		"a stopped empty broker":  {down(4, nil), false},

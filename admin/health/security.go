@@ -21,14 +21,11 @@ import (
 	"kvorum/security/expiry"
 )
 
-// checkSecurity reports expired certificates. It also warns about certificates that expire soon and about unauthenticated listeners that bypass the
-// authorizer.
-func (h *Report) checkSecurity(ctx context.Context, c *conn.Cluster, brokers, controllers []cluster.BrokerInfo) {
-	h.Warnings = append(h.Warnings, checkOpenPorts(ctx, c, brokers)...)
+// checkCertificates reports the expired certificates that nodes present, and those that expire soon.
+func (h *Report) checkCertificates(ctx context.Context, c *conn.Cluster, nodes []cluster.BrokerInfo) {
 	if c.Access.Security.TLS("") == nil {
 		return // without TLS, the client sees no certificates
 	}
-	nodes := slices.Concat(brokers, controllers)
 	shown := make([]time.Time, len(nodes))
 	conn.EachBroker(nodes, func(i int, b *cluster.BrokerInfo) { shown[i] = certificateExpiry(ctx, c, b.Address()) })
 	for i, ends := range shown {
@@ -93,12 +90,10 @@ func (h *Report) addCertificate(c certificate, now time.Time) {
 	f := Finding{
 		Of: role, Partitions: []string{}, certificate: c, Problem: p.Summary, Meaning: p.Impact,
 		Remedy: "renew the certificate and replace it; " + use.Reload, Advice: []advice.Advice{{Step: advice.RenewCertificate, Broker: int32(c.Node)}},
-		Runbook: p.Kind.Runbook(),
+		Kind: string(p.Kind),
 	}
-	if due && !p.Fails() {
-		h.Warnings = append(h.Warnings, f)
-	} else if due {
-		h.Findings, h.Healthy = append(h.Findings, f), false
+	if due {
+		h.add(f)
 	}
 }
 
@@ -108,7 +103,7 @@ func (h *Report) explainCertificates() {
 	h.Findings, h.Warnings = mergeCertificates(h.Findings), mergeCertificates(h.Warnings)
 	var invalid, others []Finding
 	for _, f := range h.Findings {
-		if f.Kind == string(problem.CertificateInvalid) || f.certificate != (certificate{}) {
+		if f.Kind == string(problem.CertificateInvalid) {
 			invalid = append(invalid, f)
 		} else {
 			others = append(others, f)
@@ -130,7 +125,7 @@ func (h *Report) explainCertificates() {
 func mergeCertificates(findings []Finding) []Finding {
 	var reported []Finding
 	for i, f := range findings {
-		if !problem.Kind(f.Kind).ConcernsValidity() {
+		if !problem.Kind(f.Kind).ConcernsValidity() || f.certificate != (certificate{}) {
 			continue
 		}
 		reported = append(reported, f)
@@ -181,33 +176,29 @@ func (h *Report) AddNodes(nodes []NodeState) {
 			h.addCertificate(c, time.Now())
 		}
 	}
+	for _, n := range nodes {
+		if n.Error != "" && len(h.Findings) == 0 {
+			h.addUnknownWarnings(OfBroker, "the metrics listener at "+n.Address+" did not respond", "a certificate of that node expires soon", errors.New(n.Error))
+		}
+	}
 	h.explainCertificates()
 }
 
-// checkOpenPorts warns about brokers that have an authorizer but grant access to unauthenticated clients on a PLAINTEXT listener. It skips brokers
-// that do not report the relevant configs.
-func checkOpenPorts(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) []Finding {
-	open := make([]string, len(brokers))
-	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
-		if b.State == cluster.BrokerUp {
-			open[i] = openPorts(rawconfigs.ConfigsOf(ctx, c, b.ID, b.Address(), "authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users",
-				"listeners", "listener.security.protocol.map"))
-		}
-	})
-	var warnings []Finding
-	for i, ports := range open {
+// checkOpenPorts warns about brokers that have an authorizer but grant access to unauthenticated clients on a PLAINTEXT listener.
+func (h *Report) checkOpenPorts(brokers []cluster.BrokerInfo, configs []map[string]string) {
+	for i, values := range configs {
+		ports := openPorts(values)
 		if ports == "" {
 			continue
 		}
-		warnings = append(warnings, Finding{
+		h.add(Finding{
 			Of: OfBroker, Partitions: []string{},
 			Problem: fmt.Sprintf("broker %d has an authorizer and an unauthenticated listener: %s", brokers[i].ID, ports),
 			Meaning: "any client that can reach the listener can act as a cluster node, and therefore as any user",
 			Remedy:  "move clients and nodes to secured listeners, then remove this listener",
-			Runbook: "docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster",
+			Kind:    string(problem.UnauthenticatedListener),
 		})
 	}
-	return warnings
 }
 
 // openPorts returns the PLAINTEXT listeners of a broker whose authorizer allows anonymous access, through super.users or

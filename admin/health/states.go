@@ -8,6 +8,7 @@ import (
 	"kvorum/admin/advice"
 	"kvorum/admin/internal/topicpart"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 )
 
 // stateTopics lists the coordinators' internal topics and the data that each one stores.
@@ -40,12 +41,12 @@ func (h *Report) checkStateTopics(topics kadm.TopicDetails) {
 		if len(found) == 0 {
 			continue
 		}
-		h.Warnings = append(h.Warnings, Finding{
+		h.add(Finding{
 			Of: topic.of, Problem: fmt.Sprintf("%s has a low replication factor", topic.name), Partitions: found,
 			Meaning: fmt.Sprintf("its replication factor is %d although the brokers allow %d; losing the last replica of a partition loses %s", few, could,
 				topic.stores),
 			Remedy: "increase its replication factor", Advice: []advice.Advice{{Step: advice.Replicate, Topic: topic.name, Replicas: could}},
-			Runbook: "docs/operate/reassignment.md#change-the-replication-factor",
+			Kind: string(problem.LowReplicationFactor),
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/rawconfigs"
@@ -275,17 +276,20 @@ func (l ThrottleLists) add(topic, key, value string) {
 	l[topic][key] = strings.Split(value, ",")
 }
 
-// ReplicationConfigs reads two kinds of topic configs in one pass: min.insync.replicas and the lists of throttled replicas.
+// ReplicationConfigs reads two kinds of topic configs in one pass: min.insync.replicas and the lists of throttled replicas. If a broker refuses to describe
+// some topics, it returns the configs of the others and an error, because an assumed min.insync.replicas would make a restart look safe.
 //
 // Unstable: ReplicationConfigs is exported only for kvorum's own packages.
 func ReplicationConfigs(ctx context.Context, c *conn.Cluster, names []string) (minISR map[string]int, throttled ThrottleLists, err error) {
 	minISR, throttled = map[string]int{}, ThrottleLists{}
-	err = rawconfigs.EachConfigValue(ctx, c, names, func(topic, key, value string) {
-		if key != rawconfigs.MinISRKey {
-			throttled.add(topic, key, value)
-			return
+	err = rawconfigs.RequireConfigs(ctx, c, names, func(topic string, config *kmsg.DescribeConfigsResponseResourceConfig) {
+		switch value := conn.OrEmpty(config.Value); {
+		case value == "":
+		case config.Name == rawconfigs.MinISRKey:
+			minISR[topic], _ = strconv.Atoi(strings.TrimSpace(value))
+		default:
+			throttled.add(topic, config.Name, value)
 		}
-		minISR[topic], _ = strconv.Atoi(strings.TrimSpace(value))
 	}, rawconfigs.MinISRKey, LeaderReplicas, FollowerReplicas)
 	return minISR, throttled, err
 }

@@ -108,6 +108,38 @@ var catalog = map[Kind]entry{
 	MirrorPaused:            warns("docs/operate/mirror-monitoring.md#health-findings"),
 	MirrorStateInvalid:      fails("docs/operate/mirror-monitoring.md#health-findings"),
 
+	// What a health check observes itself
+	NoActiveController:      fails("docs/operate/repair.md#no-controller-is-active"),
+	ControllerDown:          fails("docs/operate/repair.md#controller-down"),
+	ControllerDiskLow:       fails("docs/operate/repair.md#controller-disk-full"),
+	BrokerDown:              fails("docs/operate/runbooks.md#node-down"),
+	BrokerFenced:            fails("docs/operate/runbooks.md#fenced-broker"),
+	BrokerIsolated:          fails("docs/operate/runbooks.md#network-fault"),
+	BrokerDiskLow:           fails("docs/operate/repair.md#broker-disk-full"),
+	BrokerEmpty:             warns("docs/operate/reassignment.md#add-a-broker"),
+	LogDirOffline:           fails("docs/operate/repair.md#broker-disk-failure"),
+	UnauthenticatedListener: warns("docs/operate/security.md#enabling-tls-and-authentication-on-a-running-cluster"),
+	Offline:                 fails("docs/operate/failover.md#offline-partitions"),
+	UnderMinISR:             fails("docs/operate/runbooks.md#under-replicated-partitions"),
+	AtMinISR:                fails("docs/operate/runbooks.md#under-replicated-partitions"),
+	UnderReplicated:         fails("docs/operate/runbooks.md#under-replicated-partitions"),
+	LowReplicationFactor:    warns("docs/operate/reassignment.md#change-the-replication-factor"),
+	LowMinISR:               warns("docs/operate/cluster.md#replication-defaults"),
+	LeftoverThrottle:        fails("docs/operate/runbooks.md#leftover-throttle"),
+	OffsetsTopicImpossible:  fails("docs/operate/cluster.md#replication-defaults"),
+	RebalanceLoop:           warns("docs/operate/groups.md#troubleshooting-rebalances"),
+	LateTransactions:        warns("docs/operate/transactions.md#hanging-transactions"),
+	UnknownTransactions:     warns("docs/operate/transactions.md#corrupt-transaction-state"),
+
+	// Advisories
+	BalancerPlan:      advises("docs/operate/balancer.md#modes"),
+	BalancerCannotFix: advises("docs/operate/balancer.md#troubleshooting"),
+	BalancerPaused:    advises("docs/operate/balancer.md#pauses"),
+	BalancerHealing:   advises("docs/operate/runbooks.md#node-down"),
+	MaintenanceMark:   advises("docs/operate/balancer.md#troubleshooting"),
+	Decommission:      advises("docs/operate/balancer.md#decommission-a-broker"),
+
 	// The report itself
-	Omitted: fails("docs/operate/runbooks.md#incomplete-health-check", OnlyWarnings),
+	CheckUnknown: fails("docs/operate/runbooks.md#incomplete-health-check", OnlyWarnings, NotRelayed),
+	Omitted:      fails("docs/operate/runbooks.md#incomplete-health-check", OnlyWarnings),
 }

@@ -39,8 +39,13 @@ const (
 	Buffered Case = "buffered"
 	// Postponed is a deletion that waits, which only costs storage.
 	Postponed Case = "postponed"
-	// OnlyWarnings is a report from which no failure was omitted.
+	// OnlyWarnings is a gap in a report that cannot hide a failure.
 	OnlyWarnings Case = "only-warnings"
+	// NotRelayed is a controller whose problems cannot reach the client while some nodes run Apache Kafka or an earlier release. A failure would stop the
+	// upgrade or the migration that ends this state.
+	NotRelayed Case = "not-relayed"
+	// SlowCheck is the result of a check that takes a while after a restart. It does not change the severity. See Recall.
+	SlowCheck Case = "slow-check"
 )
 
 // entry is what the catalog specifies for a Kind.
@@ -52,6 +57,7 @@ type entry struct {
 
 func fails(runbook string, warnsIf ...Case) entry { return entry{Failure, runbook, warnsIf} }
 func warns(runbook string) entry                  { return entry{Warning, runbook, nil} }
+func advises(runbook string) entry                { return entry{Advisory, runbook, nil} }
 
 // Severity returns the severity of the condition in general. A Kind that the catalog lacks is a Failure.
 func (k Kind) Severity() Severity { return catalog[k].severity }

@@ -26,6 +26,8 @@ const (
 	// Problems is a field of a request for the metadata log. It holds a JSON list of problem.Problem, which the active controller adds to its own
 	// report. On a secured cluster, an administrator cannot connect to a dedicated controller.
 	Problems = 20015
+	// AllProblems is an empty field of the same request. It states that Problems is not limited to the node's external dependencies.
+	AllProblems = 20045
 	// RangeRead is a field of a partition. In a request, it is empty and asks for a range read. In the response, it holds AbortsUnknown and then varints:
 	// the Answer, Next, Cleaned, Purged, Basis, and the producer and the first and last offset of each aborted transaction. A broker that ignores it
 	// responds as it does to a consumer.

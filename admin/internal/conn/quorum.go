@@ -107,8 +107,8 @@ func (a Access) noQuorum(ctx context.Context, controllers bool, failed []error) 
 		all, advice.Errorf(advice.CorrectControllers, "check the addresses"))
 }
 
-// withoutQuorum reports whether a broker responds but does not serve DescribeQuorum.
-func withoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
+// WithoutQuorum reports whether a broker responds but does not serve DescribeQuorum.
+func WithoutQuorum(ctx context.Context, address string, more ...kgo.Opt) bool {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = ClientID, "1" // without these, the response lists no APIs
 	served, err := Send[*kmsg.ApiVersionsResponse](ctx, address, ResponseTimeout, req, more...)
@@ -154,7 +154,7 @@ func QuorumFrom(ctx context.Context, address string, controllers bool, timeout t
 	}
 	if err != nil && ctx.Err() == nil {
 		err = notActive(resp, err, controllers, address)
-		if !controllers && withoutQuorum(ctx, address, more...) {
+		if !controllers && WithoutQuorum(ctx, address, more...) {
 			err = failure.ErrOnZooKeeper
 		}
 	}

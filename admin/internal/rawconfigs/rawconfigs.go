@@ -2,7 +2,9 @@
 package rawconfigs
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,15 +13,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/admin/internal/conn"
+	"kvorum/protocol/errcode"
 )
 
 // ConfigsOf returns the named configs of a broker. Configs that the broker does not report are omitted.
 func ConfigsOf(ctx context.Context, c *conn.Cluster, id int32, address string, names ...string) map[string]string {
+	values, _ := DescribeBroker(ctx, c, id, address, names...) // The callers have a fallback.
+	return values
+}
+
+// DescribeBroker is like ConfigsOf, but returns the reason if the broker does not describe its configs.
+func DescribeBroker(ctx context.Context, c *conn.Cluster, id int32, address string, names ...string) (map[string]string, error) {
 	resp, err := conn.Send[*kmsg.DescribeConfigsResponse](ctx, address, c.Access.Timeout, BrokerConfigsRequest(id, names...), c.Access.ConnectOptions()...)
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	return ConfigValues(resp)
+	for _, r := range resp.Resources {
+		err = cmp.Or(err, errcode.Code(r.ErrorCode).Err())
+	}
+	return ConfigValues(resp), err
 }
 
 // BrokerConfigsRequest returns a request for the named configs of a broker, or for all of them if no name is given.
@@ -61,6 +73,31 @@ func EachConfigValue(ctx context.Context, c *conn.Cluster, topics []string, do f
 
 // EachConfig is EachConfigValue for callers that need more than the value, such as its source.
 func EachConfig(ctx context.Context, c *conn.Cluster, topics []string, do func(string, *kmsg.DescribeConfigsResponseResourceConfig), keys ...string) error {
+	err := RequireConfigs(ctx, c, topics, do, keys...)
+	if _, refused := errors.AsType[*RefusedError](err); refused {
+		return nil
+	}
+	return err
+}
+
+// RefusedError lists the topics whose configs a broker has refused to describe.
+type RefusedError struct {
+	Topics []string
+	// Err is the reason for the first topic.
+	Err error
+}
+
+// Error implements error.
+func (e *RefusedError) Error() string {
+	return fmt.Sprintf("describe the configs of topic %s, which requires the DESCRIBE_CONFIGS permission: %v", e.Topics[0], e.Err)
+}
+
+// Unwrap returns the reason.
+func (e *RefusedError) Unwrap() error { return e.Err }
+
+// RequireConfigs is like EachConfig, but returns a RefusedError after it has read the configs of all other topics. It skips topics that no longer exist.
+func RequireConfigs(ctx context.Context, c *conn.Cluster, topics []string, do func(string, *kmsg.DescribeConfigsResponseResourceConfig), keys ...string) error {
+	var refused RefusedError
 	for some := range slices.Chunk(topics, topicsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, topic := range some {
@@ -75,10 +112,17 @@ func EachConfig(ctx context.Context, c *conn.Cluster, topics []string, do func(s
 			return fmt.Errorf("describe topic configs: %w", err)
 		}
 		for _, r := range resp.Resources {
+			if code := errcode.Code(r.ErrorCode); code != errcode.None && code != errcode.UnknownTopicOrPartition {
+				refused.Topics = append(refused.Topics, r.ResourceName)
+				refused.Err = cmp.Or(refused.Err, code.Err())
+			}
 			for i := range r.Configs {
 				do(r.ResourceName, &r.Configs[i])
 			}
 		}
+	}
+	if refused.Err != nil {
+		return &refused
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (p *Pair) attend(ctx context.Context) error {
 	h := p.Standby.Health(ctx)
 	failures := []error{fmt.Errorf("the mirror on %s is in state %s", p.Standby.Name, m.Summary.State), lag, p.acceptGaps(ctx, h)}
 	for _, f := range h.All() {
-		switch commands := f.Commands(); {
+		switch commands := site.Commands(f); {
 		case f.Kind == "mirror-paused" && len(commands) == 1:
 			failures = append(failures, p.Standby.Run(ctx, "%s", commands[0]).Err())
 		case f.Kind == "mirror-suspect" && len(commands) == 2 && lag == nil:
@@ -70,7 +70,7 @@ func (p *Pair) attend(ctx context.Context) error {
 
 func (p *Pair) acceptGaps(ctx context.Context, h site.Health) (err error) {
 	for _, f := range h.All() {
-		if commands := f.Commands(); f.Kind == "mirror-gap" && len(commands) > 0 {
+		if commands := site.Commands(f); f.Kind == "mirror-gap" && len(commands) > 0 {
 			for _, name := range f.Partitions {
 				p.gaps[name] = true
 			}

@@ -68,7 +68,7 @@ func (w *HealthWatch) collect(h site.Health) {
 		w.tried = map[string]bool{}
 	}
 	for _, f := range h.All() {
-		for _, line := range f.Commands() {
+		for _, line := range site.Commands(f) {
 			if !w.tried[line] {
 				w.tried[line] = false
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"kvorum/admin/health"
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -37,7 +38,7 @@ type leftover struct {
 }
 
 func (l leftover) reportedIn(h site.Health) bool {
-	return slices.ContainsFunc(h.All(), func(f site.Finding) bool {
+	return slices.ContainsFunc(h.All(), func(f health.Finding) bool {
 		return f.Kind == l.kind && slices.Contains(f.Partitions, l.partition) && (l.broker == 0 || slices.Contains(f.ReportedBy, l.broker))
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/admin/health"
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
@@ -80,7 +81,7 @@ func (r *Resources) recordBlocked(c *site.Cluster, h site.Health) {
 	if r.blocked == nil {
 		r.blocked = map[*site.Cluster][]string{}
 	}
-	if i := slices.IndexFunc(h.Warnings, func(f site.Finding) bool { return f.Kind == "future-timestamps" }); i >= 0 {
+	if i := slices.IndexFunc(h.Warnings, func(f health.Finding) bool { return f.Kind == "future-timestamps" }); i >= 0 {
 		r.blocked[c] = h.Warnings[i].Partitions
 	} else if h.Healthy { // Otherwise a broker may not have reported.
 		delete(r.blocked, c)

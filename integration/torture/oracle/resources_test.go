@@ -5,6 +5,7 @@ package oracle
 import (
 	"testing"
 
+	"kvorum/admin/health"
 	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/site"
 )
@@ -24,7 +25,7 @@ func TestOnlyRecentSegmentsOfWorkloadsAreNotCounted(t *testing.T) {
 func TestBlockedSegmentsAreNotCountedWhileHealthReportsThem(t *testing.T) {
 	const segment = "/data/events-0/00000000000000000007.log"
 	r, c := new(Resources), new(site.Cluster)
-	r.recordBlocked(c, site.Health{Warnings: []site.Finding{{Kind: "future-timestamps", Partitions: []string{"events-0"}}}})
+	r.recordBlocked(c, site.Health{Warnings: []health.Finding{{Kind: "future-timestamps", Partitions: []string{"events-0"}}}})
 	r.recordBlocked(c, site.Health{}) // The command has failed.
 	if !r.isBlockedSegment(c, segment) || r.isBlockedSegment(c, segment+".deleted") || r.isBlockedSegment(new(site.Cluster), segment) {
 		t.Error("want an exemption only for the live segment of the reporting cluster")

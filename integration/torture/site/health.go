@@ -9,26 +9,22 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"kvorum/admin/health"
+	"kvorum/internal/problem"
 )
 
 // Health is the output of `kvorum cluster health`.
 type Health struct {
 	Healthy            bool
 	Brokers            []int32
-	Findings, Warnings []Finding
-}
-
-// Finding is a problem or a warning.
-type Finding struct {
-	Kind, Problem, Remedy string
-	Partitions            []string
-	ReportedBy            []int32 `json:"reported_by"`
+	Findings, Warnings []health.Finding
 }
 
 var quotedCommand = regexp.MustCompile("`kvorum ([^`]+)`")
 
-// Commands returns the command lines that the remedy recommends, without the program's name.
-func (f Finding) Commands() (lines []string) {
+// Commands returns the command lines that a finding's remedy recommends, without the program's name.
+func Commands(f health.Finding) (lines []string) {
 	for _, match := range quotedCommand.FindAllStringSubmatch(f.Remedy, -1) {
 		lines = append(lines, match[1])
 	}
@@ -39,17 +35,17 @@ func (f Finding) Commands() (lines []string) {
 func (c *Cluster) Health(ctx context.Context) (h Health) {
 	result := c.Query(ctx, "cluster health -o json --timeout 15s")
 	if result.Decode(&h) != nil {
-		return Health{Findings: []Finding{{Problem: fmt.Sprintf("the command failed: %.200s", result.Stderr)}}}
+		return Health{Findings: []health.Finding{{Kind: string(problem.CheckUnknown), Problem: fmt.Sprintf("the command failed: %.200s", result.Stderr)}}}
 	}
 	return h
 }
 
 // All returns the problems and the warnings.
-func (h Health) All() []Finding { return slices.Concat(h.Findings, h.Warnings) }
+func (h Health) All() []health.Finding { return slices.Concat(h.Findings, h.Warnings) }
 
 // Mentions reports whether a problem or a warning contains a text.
 func (h Health) Mentions(text string) bool {
-	return slices.ContainsFunc(h.All(), func(f Finding) bool { return strings.Contains(f.Kind+f.Problem, text) })
+	return slices.ContainsFunc(h.All(), func(f health.Finding) bool { return strings.Contains(f.Kind+f.Problem, text) })
 }
 
 // Err returns nil if the cluster is healthy.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 
+	"kvorum/admin/health"
 	"kvorum/integration/torture/site"
 	"kvorum/integration/torture/timeline"
 )
@@ -41,7 +42,7 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 			failures = append(failures, c.Run(ctx, "%s --yes", command).Err())
 		}
 		if lostOnlyCopy(f, c.Brokers()) && !mayBeInBucket(ctx, c, f.Partitions[0]) {
-			failures = append(failures, c.Run(ctx, "%s --yes", f.Commands()[0]).Err())
+			failures = append(failures, c.Run(ctx, "%s --yes", site.Commands(f)[0]).Err())
 		}
 	}
 	if err := errors.Join(failures...); err != nil {
@@ -99,7 +100,7 @@ func attendNode(ctx context.Context, n *site.Node, h site.Health) {
 	defer n.DiskAccess.Unlock()
 	s, refusal, metadata := n.Cluster.Site, n.TakeRefusal(), filepath.Join(n.Disks[0].Dir, site.MetadataDir)
 	reports := func(kind string) bool {
-		return slices.ContainsFunc(h.All(), func(f site.Finding) bool { return f.Kind == kind && slices.Contains(f.ReportedBy, n.ID) })
+		return slices.ContainsFunc(h.All(), func(f health.Finding) bool { return f.Kind == kind && slices.Contains(f.ReportedBy, n.ID) })
 	}
 	switch {
 	case reports("metadata-log-repaired") && h.Healthy || strings.Contains(refusal, "the disk is probably failing"):

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/admin/health"
 	"kvorum/integration/kit/history"
 	"kvorum/integration/torture/site"
 )
@@ -19,7 +20,7 @@ var offsetRange = regexp.MustCompile(` \d+-\d+`)
 
 // lostOnlyCopy reports whether a finding is about records that a step has damaged and that no other broker has. Replicas expire records at different times,
 // so a retention that is raised can leave a single copy, whose repair is not guaranteed. The audit reports the loss of any record that had not expired.
-func lostOnlyCopy(f site.Finding, brokers []*site.Node) bool {
+func lostOnlyCopy(f health.Finding, brokers []*site.Node) bool {
 	ranges := offsetRange.FindAllString(f.Problem, -1)
 	if f.Kind != "records-unrecoverable" || len(ranges) == 0 || len(f.ReportedBy) != 1 || strings.HasPrefix(f.Partitions[0], "__") {
 		return false

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"kvorum/admin/health"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
@@ -21,7 +22,7 @@ func TestRecordsAreGivenUpOnlyWithoutAnotherCopy(t *testing.T) {
 		n.Damaged.Store(true)
 		return n
 	}
-	f := site.Finding{
+	f := health.Finding{
 		Kind: "records-unrecoverable", Partitions: []string{"events-0"}, ReportedBy: []int32{1},
 		Problem: "partition events-0 is corrupt: no intact copy of offsets 4-5, 8-9 exists",
 	}

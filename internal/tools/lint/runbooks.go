@@ -26,7 +26,7 @@ var findingTypes = map[string]string{"admin/health": "Finding", "cmd/kvorum/inte
 // problemDir is the package that declares the kinds of problems that nodes report.
 const problemDir = "internal/problem"
 
-// checkRunbooks requires a runbook in every literal of a finding, and for every kind of problem.
+// checkRunbooks requires a kind in every literal of a finding, and a runbook for every kind of problem.
 func (t *Tree) checkRunbooks(p *sourcePackage) []Violation {
 	var found []Violation
 	report := func(f *sourceFile, n ast.Node, text string) {
@@ -39,12 +39,12 @@ func (t *Tree) checkRunbooks(p *sourcePackage) []Violation {
 		}
 		for n := range ast.Preorder(f.syntax) {
 			for _, finding := range literalsOf(n, findingTypes[p.dir], "health.Finding") {
-				if !isRunbook(fieldOf(finding, "Runbook")) {
-					report(f, finding, "set Runbook to a page and a heading of the manual, or to the Runbook of a problem.Kind")
+				if kind := fieldOf(finding, "Kind"); kind == nil || isLiteral(kind) {
+					report(f, finding, "set Kind to a problem.Kind, from which the finding gets its severity and its runbook")
 				}
 			}
 			for _, problem := range literalsOf(n, "problem.Problem") {
-				if _, ok := fieldOf(problem, "Kind").(*ast.BasicLit); ok {
+				if isLiteral(fieldOf(problem, "Kind")) {
 					report(f, problem, "declare the kind in "+problemDir+", with a runbook")
 				}
 			}
@@ -141,15 +141,15 @@ func fieldOf(literal *ast.CompositeLit, field string) ast.Expr {
 	return nil
 }
 
-// isRunbook reports whether e is a runbook as a single string, which Links can check, or a call of a Runbook method.
+// isRunbook reports whether e is a runbook as a single string, which Links can check.
 func isRunbook(e ast.Expr) bool {
-	switch e := e.(type) {
-	case *ast.BasicLit:
-		return runbook.MatchString(e.Value)
-	case *ast.CallExpr:
-		return strings.HasSuffix(qualifiedName(e.Fun), ".Runbook")
-	}
-	return false
+	literal, ok := e.(*ast.BasicLit)
+	return ok && runbook.MatchString(literal.Value)
+}
+
+func isLiteral(e ast.Expr) bool {
+	_, ok := e.(*ast.BasicLit)
+	return ok
 }
 
 // Alerts checks that every Prometheus alert in a YAML file under deploy has a runbook in its manual annotation.

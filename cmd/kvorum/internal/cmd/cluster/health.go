@@ -37,7 +37,8 @@ func healthCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"and brokers without partitions.\n\n" +
 			"Advisories follow the warnings and do not affect the exit status either. They show the balancer's\n" +
 			"plan in advise mode, a paused balancer, maintenance marks and decommissions in progress.\n\n" +
-			"Exits with status 2 if the cluster is not healthy.",
+			"Exits with status 2 if the cluster is not healthy, or if a node refuses or fails to answer a check.\n" +
+			"The principal needs DESCRIBE and DESCRIBE_CONFIGS on the cluster, and on the topics to check.",
 		Example: "  kvorum cluster health\n  kvorum cluster health -o json\n  kvorum cluster health || send-alert",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -103,7 +104,7 @@ func showHealth(cmd *cobra.Command, flags *connect.BrokerFlags, h *health.Report
 	}
 	for _, f := range groupFindings(h.Warnings) {
 		output.Fprintf(w, "\nwarning: %s: %s\n  action: %s\n  runbook: %s\n", f.Problem, f.Meaning, f.Remedy, f.Runbook)
-		if f.Kind != "" && len(f.Partitions) > 0 {
+		if len(f.ReportedBy) > 0 && len(f.Partitions) > 0 {
 			output.Fprintf(w, "  %s\n", output.AbbreviateList(f.Partitions))
 		}
 		f.showReport(w)

@@ -7,29 +7,19 @@ import (
 
 	"kvorum/admin/balancing"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/problem"
 	"kvorum/protocol/balancer"
 )
 
 // advisory is information from the balancer in the output of `kvorum cluster health`. It never affects the exit status.
 type advisory struct {
-	// Kind is one of the constants below.
-	Kind    string `json:"kind"`
-	Summary string `json:"summary"`
-	Remedy  string `json:"remedy"`
-	Runbook string `json:"runbook"`
-	// Plan holds the totals and the first moves, for advisoryPlan.
+	Kind    problem.Kind `json:"kind"`
+	Summary string       `json:"summary"`
+	Remedy  string       `json:"remedy"`
+	Runbook string       `json:"runbook"`
+	// Plan holds the totals and the first moves, for problem.BalancerPlan.
 	Plan *balancer.Plan `json:"plan,omitempty"`
 }
-
-// The kinds of advisories. Scripts may rely on these values.
-const (
-	advisoryPlan         = "balancer-plan"
-	advisoryUnfixable    = "balancer-cannot-fix"
-	advisoryPaused       = "balancer-paused"
-	advisoryHealing      = "balancer-healing"
-	advisoryMaintenance  = "maintenance-mark"
-	advisoryDecommission = "decommission"
-)
 
 // showStatus is the command with the details of every advisory.
 const showStatus = "`kvorum cluster balancer status`"
@@ -42,9 +32,8 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 	// During maintenance, the plan would return leadership to the drained broker.
 	if s.Mode == balancer.ModeAdvise && s.Plan.TotalMoves > 0 && !balancing.Executes(s) && len(s.Maintenance) == 0 {
 		all = append(all, advisory{
-			Kind: advisoryPlan, Summary: "the balancer recommends " + planText(&s.Plan), Plan: &s.Plan,
-			Remedy:  "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
-			Runbook: "docs/operate/balancer.md#modes",
+			Kind: problem.BalancerPlan, Summary: "the balancer recommends " + planText(&s.Plan), Plan: &s.Plan,
+			Remedy: "review the plan with " + showStatus + ", or let the balancer run it with " + enableAuto,
 		})
 	}
 	// Only an operator who relies on the balancer needs to hear what it cannot do. Otherwise a laptop with a mostly full disk would always have an advisory.
@@ -53,19 +42,17 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 		if n > 1 {
 			summary += fmt.Sprintf(" (and %d more)", n-1)
 		}
-		all = append(all, advisory{Kind: advisoryUnfixable, Summary: summary, Remedy: "see " + showStatus, Runbook: "docs/operate/balancer.md#troubleshooting"})
+		all = append(all, advisory{Kind: problem.BalancerCannotFix, Summary: summary, Remedy: "see " + showStatus})
 	}
 	if i := slices.IndexFunc(s.Holds, func(h balancer.Hold) bool { return h.Kind == balancer.HoldOperator }); i >= 0 {
 		all = append(all, advisory{
-			Kind: advisoryPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`",
-			Runbook: "docs/operate/balancer.md#pauses",
+			Kind: problem.BalancerPaused, Summary: s.Holds[i].Message, Remedy: "end the pause with `kvorum cluster balancer resume`",
 		})
 	}
 	if id, ms, ok := nextHealing(s); ok {
 		all = append(all, advisory{
-			Kind: advisoryHealing, Summary: fmt.Sprintf("unless broker %d returns within %v, the balancer tries to replace its replicas", id, wholeSeconds(ms)),
-			Remedy:  fmt.Sprintf("if the broker will not return, run `kvorum cluster decommission %d`", id),
-			Runbook: "docs/operate/runbooks.md#node-down",
+			Kind: problem.BalancerHealing, Summary: fmt.Sprintf("unless broker %d returns within %v, the balancer tries to replace its replicas", id, wholeSeconds(ms)),
+			Remedy: fmt.Sprintf("if the broker will not return, run `kvorum cluster decommission %d`", id),
 		})
 	}
 	for _, m := range s.Maintenance {
@@ -77,20 +64,21 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 			since = fmt.Sprintf(" for %v", wholeSeconds(s.NowMs-m.SinceMs))
 		}
 		all = append(all, advisory{
-			Kind:    advisoryMaintenance,
+			Kind:    problem.MaintenanceMark,
 			Summary: fmt.Sprintf("broker %d has been in maintenance%s, so the balancer starts no moves", m.Broker, since),
 			Remedy:  "when the maintenance is over, run " + endMaintenance(m.Broker),
-			Runbook: "docs/operate/balancer.md#troubleshooting",
 		})
 	}
 	for i := range s.Decommissions {
 		if d := &s.Decommissions[i]; d.State != balancer.DecommissionDone {
 			all = append(all, advisory{
-				Kind: advisoryDecommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)),
-				Remedy:  fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
-				Runbook: "docs/operate/balancer.md#decommission-a-broker",
+				Kind: problem.Decommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)),
+				Remedy: fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
 			})
 		}
+	}
+	for i := range all {
+		all[i].Runbook = all[i].Kind.Runbook()
 	}
 	return all
 }

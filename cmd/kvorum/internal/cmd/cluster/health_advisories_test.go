@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"kvorum/internal/problem"
 	"kvorum/protocol/balancer"
 )
 
@@ -12,7 +13,7 @@ func TestUnfixableGoalsAreAdvisoriesOnlyIfTheBalancerActs(t *testing.T) {
 		t.Errorf("in advise mode: got %+v", got)
 	}
 	s.Mode = balancer.ModeAuto
-	if got := advisoriesOf(s); len(got) != 1 || got[0].Kind != advisoryUnfixable {
+	if got := advisoriesOf(s); len(got) != 1 || got[0].Kind != problem.BalancerCannotFix {
 		t.Errorf("in auto mode: got %+v", got)
 	}
 }
