@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/mirroring/health"
 	"kvorum/internal/problem"
 	"kvorum/protocol/mirror"
@@ -27,7 +28,21 @@ func (b *Broker) Problems() []problem.Problem {
 	if b.fetcher != nil {
 		all = append(all, b.fetcher.Problems()...)
 	}
-	return append(all, b.mirrorProblems()...) // They come last, so that they are omitted first from a report that is too long.
+	all = append(all, b.mirrorProblems()...) // They come last, so that they are omitted first from a report that is too long.
+	return append(all, b.scrubber.Recall(all, b.rechecking)...)
+}
+
+// rechecking reports whether the slow check that finds a kind of problem has no result yet.
+func (b *Broker) rechecking(kind problem.Kind) bool {
+	switch {
+	case b.State() != core.Running:
+		return true
+	case kind.ConcernsMirror():
+		return health.Rechecking(b.describeMirrors(mirror.Query{}), time.Since(b.startedAt).Milliseconds())
+	case kind == problem.BucketPrefixShared:
+		return b.backup != nil && b.backup.Stats().MetadataRounds < 2 // The first round only sets the time after which another cluster's heartbeat counts.
+	}
+	return b.remote != nil && b.remote.Rechecking()
 }
 
 func (b *Broker) mirrorProblems() []problem.Problem {

@@ -11,6 +11,7 @@ func (b *Broker) newScrubber() *scrub.Scrubber {
 		Self: kafka.BrokerID(b.cfg.Node.ID), Dirs: b.dirs, Replicas: b.replicas, Image: b.visible.Load, Dial: b.toBrokersAs("scrub"), Scheduler: b.scheduler,
 		IntervalMs:     func() int64 { return b.layers.Load().Scrub().IntervalMs },
 		BytesPerSecond: func() int64 { return b.layers.Load().Scrub().BytesPerSecond },
+		BeforeSave:     func() { b.Problems() },
 		FS:             vfs.Default, StateDir: b.cfg.Node.MetadataLogDir, CheckMetadata: b.cfg.CheckMetadata, Logger: b.logger.With("component", "scrub"),
 	})
 }

@@ -46,6 +46,8 @@ type probeState struct {
 	reachable bool
 	// misplaced is the error of the latest check that found the location to be wrong, until a later check confirms it. An outage does not clear it.
 	misplaced error
+	// located is true if the check has compared the location with the catalog.
+	located bool
 	// deadline is the time by which the running check must end, or zero. A hung network mount ignores the check's context.
 	deadline time.Time
 }
@@ -124,10 +126,12 @@ func (p *prober) check(ctx context.Context, write bool, misplaced error, confirm
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reachable, err := p.checkAccess(ctx, write)
+	located := false
 	if errors.Is(err, bucket.ErrNoBucket) {
 		misplaced = err
 	} else if reachable { // A location that rejects writes can also be wrong.
-		switch locationErr := confirmLocation(ctx); {
+		locationErr := confirmLocation(ctx)
+		switch located = !errors.Is(locationErr, errCatalogLoading); {
 		case locationErr == nil, errors.Is(locationErr, errNotShared):
 			misplaced = locationErr // A failed write takes precedence, because it may explain why the other brokers' probe objects are missing.
 		case errors.Is(locationErr, errNoHistory), foreign(locationErr):
@@ -142,7 +146,7 @@ func (p *prober) check(ctx context.Context, write bool, misplaced error, confirm
 	if err != nil && ctx.Err() != nil {
 		reachable, err = false, errProbeTimeout
 	}
-	return probeState{err: err, reachable: reachable && misplaced == nil, misplaced: misplaced}
+	return probeState{err: err, reachable: reachable && misplaced == nil, misplaced: misplaced, located: located}
 }
 
 // checkAccess reads the broker's probe object, and writes it if requested or if the read fails.

@@ -3,6 +3,7 @@ package remote
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvorum/broker/remote/bucket"
@@ -50,6 +51,11 @@ func (s *Service) Problems() []problem.Problem {
 	return all
 }
 
+// Rechecking reports whether the catalog of a hosted partition is not loaded, or the bucket has not been compared with the catalog since.
+func (s *Service) Rechecking() bool {
+	return !s.prober.state.Load().located || slices.ContainsFunc(s.report.statuses(), func(p PartitionStatus) bool { return p.tiered && !p.Loaded })
+}
+
 func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	p := problem.Problem{
 		Kind: problem.RemoteStorageUnavailable, Summary: fmt.Sprintf("broker %d cannot use remote storage %s: %v", s.cfg.Self, s.cfg.StoreName, err),
@@ -72,6 +78,7 @@ func (s *Service) bucketProblem(err error, filling string) problem.Problem {
 	case errors.Is(err, errNotShared):
 		p.Remedy = "set kvorum.remote.storage.url to the same value on every broker, and check that all brokers mount the same directory if it is a file URL"
 	case errors.Is(err, errNoHistory):
+		p.Case = problem.SlowCheck
 		p.Remedy = "set kvorum.remote.storage.url to its earlier value, mount the directory, or restore the objects; " +
 			"if they are permanently lost, list them with `kvorum storage remote verify`, " +
 			"disable tiering for their topics with remote.log.delete.on.disable=true, which retains the local records but deletes all remote ones, even if intact, " +

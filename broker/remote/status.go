@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -53,7 +54,9 @@ type Counts struct{ CopyRequests, CopyBytes, CopyErrors, DeleteRequests, DeleteE
 
 // Stats describes the service as a whole.
 type Stats struct {
-	BucketUp                        bool
+	BucketUp bool
+	// BucketChecked is false until the first probe has ended.
+	BucketChecked                   bool
 	RunningCopies, RunningDeletions int
 	// CopyThrottled is the total time for which the copy quota has delayed copies.
 	CopyThrottled time.Duration
@@ -150,6 +153,6 @@ func (s *Service) Counts() map[string]Counts {
 func (s *Service) Stats() Stats {
 	return Stats{
 		BucketUp: s.prober.up(), RunningCopies: int(s.report.running[tasks.Copy].Load()), RunningDeletions: int(s.report.running[tasks.Expire].Load()),
-		CopyThrottled: time.Duration(s.throttle.waited.Load()),
+		CopyThrottled: time.Duration(s.throttle.waited.Load()), BucketChecked: !errors.Is(s.prober.err(), errUnchecked),
 	}
 }

@@ -53,6 +53,8 @@ type Config struct {
 	Scheduler *background.Scheduler
 	// CheckMetadata verifies the metadata log. It may be nil.
 	CheckMetadata func(context.Context) error
+	// BeforeSave runs before each periodic write of the state file, so that it can call Recall.
+	BeforeSave func()
 	// StateDir is the directory of the state file in FS.
 	FS       vfs.FS
 	StateDir string
@@ -151,6 +153,7 @@ func (s *Scrubber) interrupted(ctx context.Context) bool {
 
 func (s *Scrubber) saveIfDue() {
 	if time.Since(s.savedAt) >= aging.Scale(saveInterval) {
+		s.cfg.BeforeSave()
 		s.state.save()
 		s.savedAt = time.Now()
 	}

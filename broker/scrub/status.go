@@ -2,6 +2,7 @@ package scrub
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 
 	"kvorum/broker/scrub/core"
@@ -77,6 +78,16 @@ func (s *Scrubber) Problems() (all []problem.Problem) {
 	now, interval := nowMs(), s.cfg.IntervalMs()
 	s.eachAssigned(func(r core.Replica) { all = append(all, r.Problems(s.cfg.Self, now, interval)...) })
 	return all
+}
+
+// Recall stores the failures of slow checks with the scrubber's own results, and returns those that found lacks only because their check is being repeated.
+func (s *Scrubber) Recall(found []problem.Problem, rechecking func(problem.Kind) bool) []problem.Problem {
+	node, _ := s.state.get(core.NodeFiles)
+	keep, recalled := problem.Recall(node.SlowProblems, found, rechecking)
+	if !reflect.DeepEqual(keep, node.SlowProblems) {
+		s.state.update(core.NodeFiles, func(r *core.Replica) { r.SlowProblems = keep })
+	}
+	return recalled
 }
 
 // Stats holds the values of the scrubber's metrics.

@@ -35,6 +35,21 @@ func Problems(d mirror.Description, invalid []statetable.Invalid, nowMs int64) [
 	return all
 }
 
+// Rechecking reports whether a mirror may be failing within its grace period. A broker that has just restarted cannot tell for the work that other brokers
+// have taken over from it.
+func Rechecking(d mirror.Description, uptimeMs int64) bool {
+	unconfirmed := func(p mirror.PartitionStatus) bool {
+		return p.State.Fetching() && (p.Error != "" || p.SourceEndOffset < 0)
+	}
+	return slices.ContainsFunc(d.Mirrors, func(m mirror.MirrorStatus) bool {
+		pending, confirmed := m.Coordinator == d.Broker && (m.Sync == nil || m.Sync.SucceededMs == 0), m.Coordinator == d.Broker
+		for _, t := range m.TopicStatuses {
+			pending, confirmed = pending || slices.ContainsFunc(t.Partitions, unconfirmed), confirmed || len(t.Partitions) > 0
+		}
+		return m.Synchronizing() && (pending || !confirmed && uptimeMs <= graceMs)
+	})
+}
+
 func invalidEntries(invalid []statetable.Invalid) []problem.Problem {
 	if len(invalid) == 0 {
 		return nil
@@ -85,7 +100,7 @@ func failingFetches(m *mirror.MirrorStatus) []problem.Problem {
 		return nil
 	}
 	return []problem.Problem{{
-		Kind: problem.MirrorFetchFailing, Partitions: partitions,
+		Kind: problem.MirrorFetchFailing, Case: problem.SlowCheck, Partitions: partitions,
 		Summary: fmt.Sprintf("mirror %s cannot copy records: %s", m.Name, cause),
 		Impact:  "the lag grows, and a failover would lose the records that are not mirrored",
 		Remedy: fmt.Sprintf("the leaders retry automatically, and `kvorum mirror status %s` shows each error. %s. If the source is lost, run "+
@@ -103,7 +118,7 @@ func synchronization(m *mirror.MirrorStatus) (all []problem.Problem) {
 	}
 	if m.Sync.ErrorMs > graceMs {
 		all = append(all, problem.Problem{
-			Kind:    problem.MirrorSyncFailing,
+			Kind: problem.MirrorSyncFailing, Case: problem.SlowCheck,
 			Summary: fmt.Sprintf("mirror %s cannot synchronize with its source: %s", m.Name, m.Sync.Error),
 			Impact:  "new topics, partitions, configs, group offsets and ACLs are not copied, so consumers would process records again after a failover",
 			Remedy:  fmt.Sprintf("the coordinator retries automatically, and `kvorum mirror status %s` shows the last success. %s", m.Name, checkSource(m.Name)),

@@ -135,3 +135,24 @@ func TestHealthAgreesWithTheStatusOnFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestRecheckingEndsWithEvidenceThatTheMirrorWorks(t *testing.T) {
+	type change = func(*mirror.MirrorStatus, *mirror.TopicStatus)
+	takenOver := func(m *mirror.MirrorStatus, t *mirror.TopicStatus) { m.Coordinator, m.Sync, t.Partitions = 2, nil, nil }
+	for name, c := range map[string]struct {
+		change   change
+		uptimeMs int64
+		want     bool
+	}{
+		"working":             {func(*mirror.MirrorStatus, *mirror.TopicStatus) {}, 0, false},
+		"before a fetch":      {func(_ *mirror.MirrorStatus, t *mirror.TopicStatus) { t.Partitions[1].SourceEndOffset = -1 }, graceMs + 1, true},
+		"before a sync":       {func(m *mirror.MirrorStatus, _ *mirror.TopicStatus) { m.Sync.SucceededMs = 0 }, graceMs + 1, true},
+		"paused":              {func(m *mirror.MirrorStatus, _ *mirror.TopicStatus) { m.Paused, m.Sync = true, nil }, 0, false},
+		"just taken over":     {takenOver, graceMs, true},
+		"taken over long ago": {takenOver, graceMs + 1, false},
+	} {
+		if got := Rechecking(describe(c.change), c.uptimeMs); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -94,6 +94,7 @@ type outcome struct {
 	// completedAt is the start of the last successful round, or the creation of the Service.
 	completedAt time.Time
 	err         error
+	completed   int // the number of successful rounds
 }
 
 // New returns a Service. It sends no request before Run.
@@ -103,7 +104,7 @@ func New(cfg Config) *Service {
 		objects.EncryptWith, objects.DecryptWith = &cfg.DataKey.PublicKey, []*rsa.PrivateKey{cfg.DataKey}
 	}
 	now := time.Now()
-	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil}, {"compacted partitions", now, nil}}}
+	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil, 0}, {"compacted partitions", now, nil, 0}}}
 	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers, unknownTopics: s.setUnknown}
 	s.metadata.deletions.topics = map[kafka.TopicID]deletedTopic{}
 	s.logs = logWriter{cfg: &s.cfg, objects: objects}
@@ -144,6 +145,7 @@ func (s *Service) record(o *outcome, began time.Time, err error) {
 	repeated := o.err != nil
 	if o.err = err; err == nil {
 		o.completedAt = began
+		o.completed++
 	} else {
 		s.failures++
 	}
@@ -174,13 +176,16 @@ type Stats struct {
 	Age time.Duration
 	// Failures counts the failed rounds.
 	Failures int64
+	// MetadataRounds and LogRounds count the successful rounds of each loop.
+	MetadataRounds, LogRounds int
 }
 
 // Stats returns the current statistics.
 func (s *Service) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Stats{max(time.Since(s.rounds[0].completedAt), time.Since(s.rounds[1].completedAt)), s.failures}
+	a, b := s.rounds[0], s.rounds[1]
+	return Stats{max(time.Since(a.completedAt), time.Since(b.completedAt)), s.failures, a.completed, b.completed}
 }
 
 // staleAfter is the age at which a backup is reported as stale, and a broker or cluster no longer counts as a live writer.
@@ -212,7 +217,7 @@ func (s *Service) Problems() (found []problem.Problem) {
 	}
 	if len(s.others) > 0 {
 		found = append(found, problem.Problem{
-			Kind:    problem.BucketPrefixShared,
+			Kind: problem.BucketPrefixShared, Case: problem.SlowCheck,
 			Summary: fmt.Sprintf("another running cluster writes to the bucket prefix %q: %s", s.cfg.Prefix, strings.Join(s.others, ", ")),
 			Impact:  "The segments of each cluster appear as orphans to the other, and deleting those orphans destroys records.",
 			Remedy:  "Give each cluster its own prefix or bucket.",

@@ -111,6 +111,7 @@ func (s *shard) problems() (problems []problem.Problem) {
 	case s.readErr != nil && time.Since(s.failingSince) >= stallTime:
 		add(problem.RemoteCatalogUnavailable, fmt.Sprintf("%s cannot be read: %v", Topic, s.readErr),
 			"make sure that the partition has a leader, and that this broker can reach the leader's inter-broker listener")
+		problems[len(problems)-1].Case = problem.SlowCheck
 	}
 	return problems
 }

@@ -11,6 +11,7 @@ import (
 
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
+	"kvorum/internal/problem"
 	"kvorum/protocol/scrubbing"
 )
 
@@ -71,6 +72,8 @@ type Replica struct {
 	PeerFailure  string `json:"peer_failure,omitempty"`
 	// Uncompared is true if some step of the latest pass found none of the other replicas available.
 	Uncompared bool `json:"uncompared,omitempty"`
+	// SlowProblems, which only NodeFiles has, are the failures that the node's other slow checks have found.
+	SlowProblems []problem.Problem `json:"slow_problems,omitempty"`
 	// Tracked is true once the replica has been seen open and in sync. Until then, TrackedFrom follows the log end offset.
 	Tracked    bool       `json:"tracked,omitempty"`
 	Mismatches []Mismatch `json:"mismatches,omitempty"`

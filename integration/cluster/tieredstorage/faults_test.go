@@ -70,6 +70,16 @@ func TestLostBucket(t *testing.T) {
 	}
 	f.awaitUnhealthy(shell, "again when `kvorum storage remote verify` reports no missing objects")
 
+	// A restarted broker keeps the finding for as long as it cannot repeat the check.
+	f.brokers[0].Stop(t)
+	restore := f.hide(f.store.Root)
+	f.brokers[0].Start(t)
+	f.brokers[0].WaitReady(t.Context(), t)
+	if out, err := shell.Run(t.Context(), "kvorum cluster health"); err == nil || !strings.Contains(out, "lacks the segments that were uploaded earlier") {
+		t.Errorf("after a restart, the health check ended with %v and printed:\n%s", err, out)
+	}
+	restore()
+
 	// The other topic still blocks all deletions, so the catalog lists the lost segments of a topic that is not tiered.
 	f.SetConfigs(topic.Topic, disable)
 	if out, err := verify(t.Context()); err == nil || !strings.Contains(out, topic.String()) {
