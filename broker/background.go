@@ -50,8 +50,8 @@ func (b *Broker) growthOf(selected func(*replica.Partition, storage.LogConfig) b
 }
 
 var schedulerMetrics = []metric[background.Stats]{
-	gauge("kvorum_background_reference_latency_seconds", "99th percentile of produce latency without background work, or 0 if it is not known yet.",
-		func(s background.Stats) float64 { return s.Reference.Seconds() }),
+	gauge("kvorum_background_reference_latency_seconds", "99th percentile of produce latency without background work.",
+		func(s background.Stats) float64 { return known(s.Reference.Seconds(), s.Reference > 0) }),
 }
 
 var backgroundWorkMetrics = []metric[background.WorkStats]{

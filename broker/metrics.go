@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"math"
 	"strconv"
 	"time"
 
@@ -43,11 +44,21 @@ func counter[T any](name, help string, read func(T) int64, labels ...string) met
 	return metric[T]{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue, func(from T) float64 { return float64(read(from)) }}
 }
 
-// collect reads each metric in all from one value and emits it with the given labels.
+// known returns a value for a gauge, which is absent unless ok is true.
+func known[N number](value N, ok bool) float64 {
+	if !ok {
+		return math.NaN()
+	}
+	return float64(value)
+}
+
+// collect reads each metric in all from one value and emits it with the given labels, unless it is unknown.
 func collect[T any](out chan<- prometheus.Metric, all []metric[T], from T, labels ...string) {
 	labels = escaped(labels)
 	for _, m := range all {
-		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(from), labels...)
+		if value := m.read(from); !math.IsNaN(value) {
+			out <- prometheus.MustNewConstMetric(m.desc, m.kind, value, labels...)
+		}
 	}
 }
 
@@ -140,9 +151,9 @@ var cleanerMetrics = []metric[logdirs.CleanerStats]{
 	gauge("kafka_log_cleaner_manager_uncleanable_bytes", "Bytes awaiting compaction in uncleanable partitions.",
 		func(s logdirs.CleanerStats) int64 { return s.UncleanableBytes }),
 	gauge("kafka_log_cleaner_manager_max_dirty_percent", "Highest percentage of uncompacted bytes in any log.",
-		func(s logdirs.CleanerStats) float64 { return 100 * s.DirtyRatio }),
+		func(s logdirs.CleanerStats) float64 { return known(100*s.DirtyRatio, s.SinceScan != 0) }),
 	gauge("kafka_log_cleaner_manager_time_since_last_run_ms", "Milliseconds since the log cleaner last checked for logs to compact.",
-		func(s logdirs.CleanerStats) int64 { return s.SinceScan.Milliseconds() }),
+		func(s logdirs.CleanerStats) float64 { return known(s.SinceScan.Milliseconds(), s.SinceScan != 0) }),
 	gauge("kafka_log_cleaner_max_clean_time_secs", "Duration of the latest log compaction in seconds.",
 		func(s logdirs.CleanerStats) float64 { return s.Took.Seconds() }),
 }
@@ -234,7 +245,6 @@ type lifecycleStats struct {
 	state                  core.State
 	offset                 kafka.Offset
 	timestampMs            int64
-	lagMs                  int64
 	secondsSinceController float64
 	fenced                 int
 	unconfirmed            int
@@ -264,11 +274,13 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 	gauge("kafka_broker_metadata_last_applied_record_offset", "Offset of the last metadata record that this broker applied.",
 		func(f lifecycleStats) kafka.Offset { return f.offset }),
 	gauge("kafka_broker_metadata_last_applied_record_timestamp", "Timestamp of the last applied metadata record, in milliseconds since the Unix epoch.",
-		func(f lifecycleStats) int64 { return f.timestampMs }),
+		func(f lifecycleStats) float64 { return known(f.timestampMs, f.timestampMs > 0) }),
 	gauge("kafka_broker_metadata_last_applied_record_lag_ms", "Age of the last applied metadata record in milliseconds.",
-		func(f lifecycleStats) int64 { return f.lagMs }),
+		func(f lifecycleStats) float64 {
+			return known(max(0, time.Now().UnixMilli()-f.timestampMs), f.timestampMs > 0)
+		}),
 	gauge("kvorum_broker_seconds_since_controller", "Seconds since an active controller last responded to a heartbeat from this broker.",
-		func(f lifecycleStats) float64 { return f.secondsSinceController }),
+		func(f lifecycleStats) float64 { return known(f.secondsSinceController, f.secondsSinceController >= 0) }),
 	gauge("kvorum_broker_unconfirmed_metadata",
 		"1 if the broker started without a controller and still serves from its local copy of the metadata log, otherwise 0.",
 		func(f lifecycleStats) int { return f.unconfirmed }),
@@ -318,8 +330,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.setAside(out)
 	c.strays(out)
 	c.background(out)
-	collect(out, scrubMetrics, c.b.scrubber.Stats())
-	collect(out, retentionHoldMetrics, c.b.visible.Load())
+	if im := c.b.visible.Load(); im.At().Offset != kafka.NoOffset { // These values depend on the metadata.
+		collect(out, scrubMetrics, c.b.scrubber.Stats())
+		collect(out, retentionHoldMetrics, im)
+	}
 	c.tiering(out)
 	c.mirrors(out)
 	c.b.cluster(out, c.b.visible.Load())
@@ -334,7 +348,6 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 func (b *Broker) lifecycleStats() lifecycleStats {
 	h, at := b.Health(), b.visible.Load().At()
 	f := lifecycleStats{state: b.State(), offset: at.Offset, timestampMs: at.TimestampMs, secondsSinceController: h.SecondsSinceController}
-	f.lagMs = max(0, time.Now().UnixMilli()-at.TimestampMs)
 	if h.Fenced {
 		f.fenced = 1
 	}

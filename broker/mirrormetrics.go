@@ -197,6 +197,8 @@ func (s *mirrorScrape) synchronization(name string, sync *mirror.SyncStatus) {
 		counts[f.Kind]++
 	}
 	for _, kind := range mirrorFindingKinds {
-		s.count(mirrorFindings, counts[kind], name, string(kind))
+		if counts[kind] > 0 || sync.SucceededMs > 0 { // Only a complete synchronization shows that there are none.
+			s.count(mirrorFindings, counts[kind], name, string(kind))
+		}
 	}
 }

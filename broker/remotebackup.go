@@ -25,7 +25,7 @@ import (
 // backupMetrics are exported only by a broker that uploads backups.
 var backupMetrics = []metric[backup.Stats]{
 	gauge("kvorum_remote_backup_age_seconds", "Time since the start of the broker's last successful backup to the bucket.",
-		func(s backup.Stats) float64 { return s.Age.Seconds() }),
+		func(s backup.Stats) float64 { return known(s.Age.Seconds(), min(s.MetadataRounds, s.LogRounds) > 0) }),
 	counter("kvorum_remote_backup_failures_total", "Backups to the bucket that failed.", func(s backup.Stats) int64 { return s.Failures }),
 }
 

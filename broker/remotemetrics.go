@@ -17,12 +17,13 @@ import (
 type remoteTopic struct {
 	bytes, copyLagBytes, deleteLagBytes, copyLagMs int64
 	segments, copyLagSegments, deleteLagSegments   int
+	incomplete                                     bool // the catalog of one of the partitions is not loaded
 	writes                                         remote.Counts
 	reads                                          reader.Counts
 }
 
 func remoteGauge[N number](name, help string, read func(*remoteTopic) N) metric[*remoteTopic] {
-	return gauge("kafka_broker_topic_"+name, help, read, "topic")
+	return gauge("kafka_broker_topic_"+name, help, func(t *remoteTopic) float64 { return known(read(t), !t.incomplete) }, "topic")
 }
 
 func remoteCounter(name, help string, read func(*remoteTopic) int64) metric[*remoteTopic] {
@@ -50,7 +51,7 @@ var remoteTopicMetrics = []metric[*remoteTopic]{
 	remoteGauge("remote_delete_lag_bytes", "Size of the remote segments that await deletion.", func(t *remoteTopic) int64 { return t.deleteLagBytes }),
 	remoteGauge("remote_delete_lag_segments", "Remote segments that await deletion.", func(t *remoteTopic) int { return t.deleteLagSegments }),
 	gauge("kvorum_remote_copy_lag_seconds", "Age of the oldest closed segment that is not uploaded, by its largest timestamp.",
-		func(t *remoteTopic) float64 { return float64(t.copyLagMs) / 1000 }, "topic"),
+		func(t *remoteTopic) float64 { return known(float64(t.copyLagMs)/1000, !t.incomplete) }, "topic"),
 }
 
 // kafka.log.remote:type=RemoteLogManager, by partition.
@@ -73,7 +74,8 @@ func secondsCounter[T any](name, help string, read func(T) time.Duration, labels
 }
 
 var remoteServiceMetrics = []metric[remote.Stats]{
-	gauge("kvorum_remote_storage_up", "1 if the latest probe of the bucket succeeded, otherwise 0.", func(s remote.Stats) int { return flag(s.BucketUp) }),
+	gauge("kvorum_remote_storage_up", "1 if the latest probe of the bucket succeeded, otherwise 0.",
+		func(s remote.Stats) float64 { return known(flag(s.BucketUp), s.BucketChecked) }),
 	gauge("kvorum_remote_running_copies", "Uploads in progress.", func(s remote.Stats) int { return s.RunningCopies }),
 	gauge("kvorum_remote_running_deletions", "Remote deletions in progress.", func(s remote.Stats) int { return s.RunningDeletions }),
 	secondsCounter("kafka_remote_log_manager_remote_copy_throttle_time_seconds_total", "Time for which the copy quota has delayed uploads.",
@@ -126,6 +128,7 @@ func (c collector) tiering(out chan<- prometheus.Metric) {
 			topics[name] = t
 		}
 		if !p.Leader || !p.Loaded {
+			t.incomplete = t.incomplete || p.Leader
 			continue
 		}
 		t.bytes, t.segments = t.bytes+p.RemoteBytes, t.segments+p.RemoteSegments

@@ -35,11 +35,13 @@ func (c diskCollector) Collect(to chan<- prometheus.Metric) {
 		gauge := func(d *prometheus.Desc, v int64) {
 			to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), s.Directory)
 		}
-		gauge(diskFreeDesc, s.Free)
-		gauge(diskTotalDesc, s.Total)
-		gauge(diskMinFreeDesc, s.MinFree)
-		gauge(diskReserveDesc, s.Reserve)
-		gauge(diskStateDesc, int64(s.State))
+		if s.Total > 0 { // Otherwise the disk could not be measured.
+			gauge(diskFreeDesc, s.Free)
+			gauge(diskTotalDesc, s.Total)
+			gauge(diskMinFreeDesc, s.MinFree)
+			gauge(diskReserveDesc, s.Reserve)
+			gauge(diskStateDesc, int64(s.State))
+		}
 		var stalled int64
 		if s.Unresponsive {
 			stalled = 1

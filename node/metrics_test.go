@@ -162,6 +162,15 @@ func TestNotReady(t *testing.T) {
 	if status, text := get(ctx, t, at, "/available"); status != http.StatusServiceUnavailable || !strings.Contains(text, `"available":false`) {
 		t.Errorf("/available: %d %s", status, text)
 	}
+	_, metrics := get(ctx, t, at, "/metrics")
+	for name, known := range map[string]bool{
+		"kvorum_broker_fenced": true, "kvorum_broker_seconds_since_controller": false, "kafka_broker_metadata_last_applied_record_lag_ms": false,
+		"kvorum_retention_held_topics": false, "kvorum_scrub_mismatched_replicas": false, "kvorum_background_reference_latency_seconds": false,
+	} {
+		if strings.Contains(metrics, "\n"+name+" ") != known {
+			t.Errorf("without metadata, %s must be present: %t", name, known)
+		}
+	}
 	stop()
 }
 

@@ -107,7 +107,9 @@ func collectBalancer(view *balancer.View, nowMs int64, out chan<- prometheus.Met
 		gauge(descBytesLeft, float64(s.BytesLeft))
 	}
 	gauge(descMoving, float64(len(s.Moving)))
-	gauge(descFindings, float64(len(s.Findings)+s.OmittedFindings))
+	if s.Counters.Evaluations > 0 {
+		gauge(descFindings, float64(len(s.Findings)+s.OmittedFindings))
+	}
 	gauge(descThrottle, float64(s.Throttle.BytesPerSecond))
 	gauge(descDraining, draining)
 	gauge(descBalancerStuck, b2f(view.Stuck(nowMs)))

@@ -97,33 +97,26 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v))
 	}
 	gauge(descActiveControllers, b2f(s.Active))
-	collectBrokers(s.Image, gauge)
+	m.collectImage(s.Image, gauge)
 	collectBalancer(s.Balancer, m.c.nowMs(), out)
 	m.c.guardrails.collect(s.Image, out)
-	gauge(descTopics, float64(s.Image.TopicCount()))
-	gauge(descPartitions, float64(s.Image.PartitionCount()))
-	offline, skewed := m.scan(s.Image)
-	gauge(descOffline, float64(offline))
-	gauge(descImbalance, float64(skewed))
 	counter(descNewActive, s.Stats.NewActiveControllers)
 	counter(descFencings, s.Stats.FencedBySession)
 	counter(descUnclean, s.Stats.UncleanElections)
 	counter(descDeaths, s.Stats.FencedOnDeath)
 	counter(descHanging, s.Stats.FencedHanging)
 	counter(descUnreachable, s.Stats.FencedUnreachable)
-	gauge(descDemoted, float64(len(s.Demoted)))
-	gauge(descSuspended, b2f(s.FastFailoverSuspended))
-	gauge(descMonitored, float64(s.MonitoredBrokers))
+	if s.Active { // A standby does not monitor the brokers.
+		gauge(descDemoted, float64(len(s.Demoted)))
+		gauge(descSuspended, b2f(s.FastFailoverSuspended))
+		gauge(descMonitored, float64(s.MonitoredBrokers))
+		gauge(descUnprobed, float64(s.UnprobedBrokers))
+	}
 	counter(descEvents, s.Stats.EventsHandled)
 	counter(descWithoutWait, s.Stats.RepliesWithoutWait)
-	gauge(descUnprobed, float64(s.UnprobedBrokers))
 	store := m.c.log.Store()
 	gauge(descCommitted, float64(store.EndOffset()-1))
-	at := s.Image.At()
-	gauge(descApplied, float64(at.Offset))
-	gauge(descAppliedTime, float64(at.TimestampMs))
-	gauge(descAppliedLag, float64(max(0, time.Now().UnixMilli()-at.TimestampMs)))
-	gauge(descMetadataVersion, float64(s.Image.MetadataVersion()))
+	gauge(descApplied, float64(s.Image.At().Offset))
 	stats := m.c.snapshots.stats()
 	counter(descSnapshotLoads, stats.loads)
 	gauge(descSnapshotBytes, float64(stats.bytes))
@@ -137,6 +130,23 @@ func (m *collector) Collect(out chan<- prometheus.Metric) {
 	if s.Voters != nil {
 		gauge(descVoters, float64(len(s.Voters.Voters)))
 	}
+}
+
+// collectImage exports nothing until the controller has applied a record, because an empty image does not mean that no partition is offline.
+func (m *collector) collectImage(im *image.Image, gauge func(*prometheus.Desc, float64)) {
+	at := im.At()
+	if at.Offset == kafka.NoOffset {
+		return
+	}
+	collectBrokers(im, gauge)
+	gauge(descTopics, float64(im.TopicCount()))
+	gauge(descPartitions, float64(im.PartitionCount()))
+	offline, skewed := m.scan(im)
+	gauge(descOffline, float64(offline))
+	gauge(descImbalance, float64(skewed))
+	gauge(descAppliedTime, float64(at.TimestampMs))
+	gauge(descAppliedLag, float64(max(0, time.Now().UnixMilli()-at.TimestampMs)))
+	gauge(descMetadataVersion, float64(im.MetadataVersion()))
 }
 
 func collectBrokers(im *image.Image, gauge func(*prometheus.Desc, float64)) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/kvorumtest"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -119,14 +120,26 @@ func TestReleasedMetricsExist(t *testing.T) {
 			t.Fatalf("%v: %+v", args, r)
 		}
 	}
+	producer, err := kgo.NewClient(kgo.SeedBrokers(broker), kgo.DefaultProduceTopic("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer producer.Close()
+	var lines []string // Some metrics exist only during startup, and others only afterwards.
 	released(t, "metrics.txt", time.Minute, func() []string {
-		var lines []string
+		for range 20 { // The reference latency is absent until the broker has measured enough requests.
+			if err := producer.ProduceSync(t.Context(), kgo.StringRecord("hello")).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
 		for _, path := range []string{"/metrics", "/health", "/ready"} {
 			status, text := fetched(t, "http://"+at+path)
 			if lines = append(lines, "GET "+path+": "+status); path == "/metrics" {
 				lines = append(lines, seriesOf(text)...)
 			}
 		}
+		slices.Sort(lines)
+		lines = slices.Compact(lines)
 		return lines
 	})
 }

@@ -140,7 +140,8 @@ groups:
 
       - alert: KvorumMetadataBehind
         expr: >-
-          (kafka_controller_last_applied_record_lag_ms > 10000 or kafka_broker_metadata_last_applied_record_lag_ms > 10000)
+          (kafka_controller_last_applied_record_lag_ms > 10000 or kafka_broker_metadata_last_applied_record_lag_ms > 10000
+          or kafka_controller_last_applied_record_offset < 0 or kafka_broker_metadata_last_applied_record_offset < 0)
           and on (cluster) sum by (cluster) (kafka_controller_active_controller_count) > 0
         for: 2m
         labels: {severity: warning}
