@@ -47,7 +47,7 @@ func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFu
 	defer stop()
 	n.integrity.reset()
 	ended := make(chan error, 1)
-	go func() { ended <- n.run(roles, end) }()
+	go func() { ended <- n.runLocked(roles, end) }()
 	select {
 	case err := <-ended:
 		if exists, ok := errors.AsType[*raft.QuorumExistsError](err); ok {
@@ -73,6 +73,19 @@ func (n *running) runUntilFailure(ctx context.Context, end context.CancelCauseFu
 		}
 		return nil, err
 	}
+}
+
+// runLocked is like run, but a node without a broker locks its metadata log directory, so that commands can tell that it is running. A broker locks its
+// log directories itself. The lock ends with the roles, because a repair takes it again.
+func (n *running) runLocked(ctx context.Context, end context.CancelCauseFunc) error {
+	if n.cfg.Broker == nil {
+		lock, err := lockMetadataDir(n.cfg)
+		if err != nil {
+			return err
+		}
+		defer lock.Close()
+	}
+	return n.run(ctx, end)
 }
 
 // diagnose decides whether corruption has caused a failure. If so, it schedules a repair for the next process. Otherwise it returns the failure.

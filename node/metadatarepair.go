@@ -134,7 +134,7 @@ func (n *running) repairMetadata(ctx context.Context, r *repairRecord) error {
 func lockMetadataDir(cfg *config.Node) (io.Closer, error) {
 	lock, err := vfs.Default.Lock(filepath.Join(cfg.MetadataLogDir, nodedir.LockFile))
 	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", cfg.MetadataLogDir, err)
+		return nil, fmt.Errorf("lock %s, which may be in use by another process: %w", cfg.MetadataLogDir, err)
 	}
 	return lock, nil
 }

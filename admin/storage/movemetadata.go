@@ -46,7 +46,7 @@ func (m *MoveMetadata) Run() (*MetadataMove, error) {
 	if err := m.checkTarget(move.From); err != nil || m.DryRun {
 		return move, err
 	}
-	// A controller-only node locks only the databases of its store.
+	// While the broker of a combined node is not running, its controller locks only the databases of the store.
 	store := filepath.Join(move.From, nodedir.MetadataDir, nodedir.StoreDir)
 	databases, err := fs.Glob(os.DirFS(store), "*/"+databaseLock)
 	if err != nil {

@@ -34,8 +34,8 @@ type MetaProperties struct {
 // MetaFile is the file that marks a log directory as formatted.
 const MetaFile = "meta.properties"
 
-// LockFile is the file that a broker locks in each log directory, as Apache Kafka brokers do. Formatting locks it in the log directory that holds the
-// metadata log.
+// LockFile is the file that a broker locks in each log directory, as Apache Kafka brokers do. Formatting and a controller-only node lock it in the log
+// directory that holds the metadata log.
 const LockFile = ".lock"
 
 // RestoringFile exists in the metadata log directory while a restore from a bucket is incomplete.
