@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"strings"
 	"testing"
@@ -49,6 +50,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 		roll(c, after)
 	}
 	awaitChanged(t, q, false)
+	awaitHistoryID(t, q)
 	q.Join(t.Context(), t, 4)
 	kvorum(t, after, "quorum", "add", "4", "--bootstrap-controller", strings.Join(q.Addresses, ","))
 	awaitChanged(t, q, true)
@@ -61,6 +63,21 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	created, deleted, _ := tr.topics.Counts()
 	t.Logf("%d topics created, %d deleted; all logs end at offset %d", created, deleted, end)
 	compare(t, q, tr, end)
+}
+
+// awaitHistoryID waits until the quorum has stored a history ID.
+func awaitHistoryID(t *testing.T, q *cluster.Quorum) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	cluster.Eventually(ctx, t, "the upgraded quorum has a history ID", func(ctx context.Context) error {
+		out, err := exec.CommandContext(ctx, cluster.Binary(t), "metadata", "at", "now", "/configs", "--bootstrap-controller",
+			strings.Join(q.Addresses, ",")).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "since_offset") {
+			return errors.Join(err, errors.New(string(out)))
+		}
+		return nil
+	})
 }
 
 // awaitChanged waits until the Changed field of the quorum status equals want.
