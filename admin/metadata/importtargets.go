@@ -43,7 +43,7 @@ func (i *Import) checkTargets(p *ImportPlan) error {
 	}
 	target := filepath.Join(i.MetadataLogDir, nodedir.MetadataDir)
 	if !slices.Contains(p.kept, i.MetadataLogDir) {
-		return localdir.CheckNoMetadataLog(target)
+		return nodedir.CheckNoMetadataLog(i.MetadataLogDir)
 	}
 	if !isDir(filepath.Join(target, nodedir.StoreDir)) {
 		return nil

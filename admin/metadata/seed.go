@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"kvorum/admin/internal/localdir"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -23,7 +22,7 @@ func Seed(metadataLogDir string, im *image.Image, voters []nodedir.Voter) error 
 	scratch, building := target+".seed", target+".import"
 	meta, err := nodedir.ReadMeta(metadataLogDir)
 	if err == nil {
-		err = localdir.CheckNoMetadataLog(target)
+		err = nodedir.CheckNoMetadataLog(metadataLogDir)
 	}
 	if err != nil {
 		return err

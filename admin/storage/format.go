@@ -174,7 +174,7 @@ func (f *Format) formatDir(r *FormatResult) error {
 	}
 	if r.Directory == f.MetadataLogDir {
 		metadata := filepath.Join(r.Directory, nodedir.MetadataDir)
-		if err := localdir.CheckNoMetadataLog(metadata); err != nil {
+		if err := nodedir.CheckNoMetadataLog(r.Directory); err != nil {
 			return err
 		}
 		if err := f.writeIdentity(metadata, r.DirectoryID); err != nil {

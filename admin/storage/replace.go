@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"kvorum/admin/internal/conn"
-	"kvorum/admin/internal/localdir"
 	"kvorum/admin/quorum"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -138,10 +137,10 @@ func (r *Replace) inspect(plan *ReplacePlan) error {
 	switch identity, err := nodedir.ReadIdentity(metadata); {
 	case errors.Is(err, nodedir.ErrNotFormatted):
 		plan.lostMetadataLog = true
-		return localdir.CheckNoMetadataLog(metadata)
+		return nodedir.CheckNoMetadataLog(r.MetadataLogDir)
 	case err == nil && len(identity.Bootstrap) > 0:
 		// A directory that was formatted for the cluster's first start can be a copy of the lost one, whose identity must not return without its votes.
-		plan.lostMetadataLog = localdir.CheckNoMetadataLog(metadata) == nil
+		plan.lostMetadataLog = nodedir.CheckNoMetadataLog(r.MetadataLogDir) == nil
 	}
 	return nil
 }

@@ -1,7 +1,9 @@
 package nodedir
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -26,9 +28,25 @@ func exists(path ...string) bool {
 	return err == nil
 }
 
-// HasMetadataLog reports whether a directory has more of a metadata log than formatting creates.
+// CheckNoMetadataLog returns an error if a log directory has more of a metadata log than formatting creates. If it were formatted, a controller would forget
+// its votes, and a broker would continue with the log of another cluster.
+func CheckNoMetadataLog(dir string) error {
+	metadata := filepath.Join(dir, MetadataDir)
+	entries, err := os.ReadDir(metadata)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("read the metadata directory: %w", err)
+	}
+	for _, e := range entries {
+		if !FormattingFile(e.Name()) {
+			return fmt.Errorf("%s contains %s from an earlier metadata log: move it away before formatting", metadata, e.Name())
+		}
+	}
+	return nil
+}
+
+// HasMetadataLog reports whether CheckNoMetadataLog fails for a log directory that is accessible.
 func HasMetadataLog(dir string) bool {
-	return exists(dir, MetadataDir) && !onlyHas(filepath.Join(dir, MetadataDir), FormattingFile)
+	return exists(dir, MetadataDir) && CheckNoMetadataLog(dir) != nil
 }
 
 // MisplacedMetadataLog returns the log directory that has the node's metadata log instead of metadataLogDir, or "". A log that remains elsewhere while
