@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"kvorum/broker/ledger"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -24,7 +25,11 @@ func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
 	case !loss.Suspected:
 		b.logger.Warn("a replica has lost records", "partition", p, "reason", loss.Reason)
 	}
+	b.replicas.NoteLoss(p, loss)
 }
+
+// Ledger returns the losses that this broker knows and the metadata log lacks.
+func (b *Broker) Ledger() *ledger.Ledger { return b.replicas.Ledger() }
 
 // renewIncarnation makes the broker register as after an unclean shutdown, and reports whether that needed a new incarnation. topic is the
 // topic that has lost records, or empty if that is unknown.

@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/mirroring/health"
 	"kvorum/internal/problem"
+	"kvorum/metadatalog/losses"
 	"kvorum/protocol/mirror"
 )
 
@@ -17,7 +18,7 @@ import (
 func (b *Broker) Problems() []problem.Problem {
 	all := slices.Concat(b.replicas.TruncationGuard().Problems(), b.replicas.LossProblems(), b.replicas.SupportProblems(), b.faults.Problems(), b.diskProblems())
 	all = slices.Concat(all, b.configProblems(), b.tieringProblems(), b.dirs.TieringProblems(), b.telemetry.Problems())
-	all = slices.Concat(all, retentionHoldProblems(b.visible.Load()), b.scrubber.Problems())
+	all = slices.Concat(all, retentionHoldProblems(b.visible.Load()), b.scrubber.Problems(), losses.Problems(b.Ledger().Kept()))
 	all = slices.Concat(all, b.dirs.Retention.Problems(), b.replicas.IncompleteProblems(), b.strays.Problems(), b.replicas.Repairs().Problems())
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/remote"
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/catalog"
+	remotecore "kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/ownership"
 	"kvorum/broker/remote/reader"
@@ -23,6 +24,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/internal/vfs"
 	"kvorum/listener/quota"
+	"kvorum/protocol/loss"
 )
 
 // tiering holds the components of tiered storage. All but tiers are nil if it is disabled.
@@ -56,6 +58,9 @@ func (b *Broker) openTiering() error {
 		Store:  remote.SteppedDownloads(b.bucket, b.scheduler),
 		Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
+		Defective: func(p remotecore.Partition, s remotecore.Segment) {
+			b.replicas.RecordLoss(loss.RemoteSegment, b.visible.Load().Topic(p.TopicID), p.Partition, s.Start, s.Last+1)
+		},
 	})
 	b.remote = remote.New(remote.Config{
 		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Reader: b.remoteReader,

@@ -143,6 +143,7 @@ var subjectTypes = map[protocol.Key]string{
 	protocol.KeyRestoreUser: "user", protocol.KeySetAsideRecords: "set-aside-records", protocol.KeyAlterGuardrails: "guardrail",
 	protocol.KeyAlterBalancer: "balancer", protocol.KeyAlterMirror: "mirror", protocol.KeySyncMirror: "mirror",
 	protocol.KeyAlterRetentionHolds: "retention-holds", protocol.KeyStartScrub: "scrub", protocol.KeySkipCorruptRecords: "topic",
+	protocol.KeyAlterLosses: "losses",
 }
 
 func (l *resourceList) addClusterChange(req kmsg.Request) bool {
@@ -184,10 +185,10 @@ func (l *resourceList) addReleasedTopics(r *protocol.DocumentRequest) {
 }
 
 // documentDetail identifies the records that a restore exposes, which can belong to a topic with another name, and the topic that it deletes. For a
-// guardrail, the balancer, a mirror, a scrub or skipped records, it is the change itself.
+// guardrail, the balancer, a mirror, a scrub, skipped records or losses, it is the change itself.
 func documentDetail(r *protocol.DocumentRequest) string {
 	switch protocol.Key(r.Key()) {
-	case protocol.KeyAlterGuardrails, protocol.KeyAlterBalancer, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords:
+	case protocol.KeyAlterGuardrails, protocol.KeyAlterBalancer, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords, protocol.KeyAlterLosses:
 		return string(r.Document[:min(len(r.Document), maxAuditText+1)]) // The extra byte makes the caller mark the text as truncated.
 	case protocol.KeyAlterMirror, protocol.KeySyncMirror:
 		return mirrorDetail(r)

@@ -22,6 +22,7 @@ import (
 func (c *controllerRole) Problems() []problem.Problem {
 	var all []problem.Problem
 	all = append(all, c.ctl.OfflinePartitions()...)
+	all = append(all, c.ctl.RecordedLosses()...)
 	all = append(all, c.ctl.DemotedBrokers()...)
 	all = append(all, c.ctl.DuplicateBrokers()...)
 	all = append(all, c.ctl.BalancerProblems()...)

@@ -20,6 +20,7 @@ import (
 	"kvorum/protocol/clients"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/load"
+	"kvorum/protocol/loss"
 	"kvorum/protocol/mirror"
 	"kvorum/protocol/remotestatus"
 	"kvorum/protocol/scrubbing"
@@ -292,6 +293,7 @@ func (f *walkFixture) documents() (subject string, documents []any) {
 	}
 	subjects := map[protocol.Key]string{
 		protocol.KeyRestoreTopic: "restored", protocol.KeyRestoreUser: "t", protocol.KeyStartScrub: scrubbing.StartSubject, protocol.KeySkipCorruptRecords: "t",
+		protocol.KeyAlterLosses: loss.ClearSubject,
 	}
 	self, key := []kafka.BrokerID{1}, make([]byte, 32)
 	settings := &mirror.Settings{Source: []string{f.peer.String()}, Topics: "mirrored"}
@@ -324,5 +326,8 @@ func (f *walkFixture) documents() (subject string, documents []any) {
 		protocol.KeyStartScrub:             {&scrubbing.Query{}},
 		protocol.KeyCompareReplica:         {filled(&scrubbing.Compare{})},
 		protocol.KeySkipCorruptRecords:     {&scrubbing.Skip{Range: scrubbing.Range{To: 1}}},
+		protocol.KeyReportLosses:           {&loss.Report{}},
+		protocol.KeyDescribeLosses:         {&loss.Query{}, &loss.Query{Kept: true}},
+		protocol.KeyAlterLosses:            {&loss.Change{}, &loss.Change{Kept: true}},
 	}[f.api.Key]
 }

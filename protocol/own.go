@@ -38,6 +38,9 @@ const (
 	KeyStartScrub             Key = 20026
 	KeyCompareReplica         Key = 20027
 	KeySkipCorruptRecords     Key = 20028
+	KeyReportLosses           Key = 20029
+	KeyDescribeLosses         Key = 20030
+	KeyAlterLosses            Key = 20031
 )
 
 // own declares everything else about each kvorum-specific API. The compiler rejects a duplicate key.
@@ -105,6 +108,12 @@ var own = keyed(map[Key]*ownAPI{
 		Listeners: brokers, Audit: AuditDenials, OnBroker: clusterAction}),
 	KeySkipCorruptRecords: declare("SkipCorruptRecords", usualDocument, API{
 		Listeners: brokers, Audit: AuditChange, OnBroker: alter}),
+	KeyReportLosses: declare("ReportLosses", holdsDocument, API{
+		Listeners: Controller, Audit: AuditDenials, OnController: clusterAction}),
+	KeyDescribeLosses: declare("DescribeLosses", usualDocument, API{
+		Listeners: everywhere, Audit: AuditDenials, OnBroker: describe, OnController: describe, Forwardable: true}),
+	KeyAlterLosses: declare("AlterLosses", holdsDocument, API{
+		Listeners: everywhere, Audit: AuditChange, OnBroker: alter, OnController: alter, Forwardable: true}),
 })
 
 // ownBody describes the request of a kvorum-specific API, which is validated against its shape like Kafka's.
@@ -119,7 +128,7 @@ const usualDocumentBytes = 256 << 10
 
 var (
 	usualDocument = documentOf(usualDocumentBytes)
-	// holdsDocument fits MaxRetentionHoldTopics of the longest names.
+	// holdsDocument fits MaxRetentionHoldTopics, or loss.MaxPerRequest, of the longest names.
 	holdsDocument = documentOf(512 << 10)
 	// hugeDocument can list all partitions of a topic, or all users.
 	hugeDocument = func() ownBody {

@@ -45,6 +45,9 @@ func ownRequests() []kmsg.Request {
 		NewDocumentRequest(KeyStartScrub, "", []byte(`{}`)),
 		NewDocumentRequest(KeyCompareReplica, "", []byte(`{}`)),
 		NewDocumentRequest(KeySkipCorruptRecords, "", []byte(`{}`)),
+		NewDocumentRequest(KeyReportLosses, "", []byte(`{}`)),
+		NewDocumentRequest(KeyDescribeLosses, "", []byte(`{}`)),
+		NewDocumentRequest(KeyAlterLosses, "", []byte(`{}`)),
 	}
 }
 

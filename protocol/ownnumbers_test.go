@@ -19,7 +19,8 @@ func TestOwnKeysAreStable(t *testing.T) {
 		"DescribeMigration", "AlterMigration", "GetReplicaLogInfo", "RecoverQuorum", "DeletedTopics", "RestoreTopic", "RestoreUser", "DescribeProblems",
 		"ReadMetadataLog", "SetAsideRecords", "ReportFaults", "DescribeRemoteStorage", "DescribeBalancer", "AlterBalancer", "DescribeLoad",
 		"DescribeGuardrails", "AlterGuardrails", "DescribeClients", "DescribeMirrors", "AlterMirror", "SyncMirror", "ReportMirror", "DescribeRetentionHolds",
-		"AlterRetentionHolds", "ConfirmMetadata", "DescribeScrub", "StartScrub", "CompareReplica", "SkipCorruptRecords",
+		"AlterRetentionHolds", "ConfirmMetadata", "DescribeScrub", "StartScrub", "CompareReplica", "SkipCorruptRecords", "ReportLosses", "DescribeLosses",
+		"AlterLosses",
 	}
 	if len(names) != len(own) {
 		t.Errorf("%d APIs are pinned, but %d are declared", len(names), len(own))

@@ -5,6 +5,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/loss"
 	"kvorum/protocol/tagged"
 )
 
@@ -13,6 +14,8 @@ import (
 type GetReplicaLogInfoRequest struct {
 	ownMessage
 	Topics []GetReplicaLogInfoRequestTopic
+	// RecordsLosses is true if the controller records what its election loses, so that the broker need not. It is an empty tagged field.
+	RecordsLosses bool
 }
 
 // GetReplicaLogInfoRequestTopic lists the requested partitions of one topic.
@@ -40,6 +43,9 @@ func (r *GetReplicaLogInfoRequest) AppendTo(dst []byte) []byte {
 		}
 		dst = append(dst, 0)
 	}
+	if r.RecordsLosses {
+		return append(dst, 1, tagRecordsLosses, 0)
+	}
 	return append(dst, 0)
 }
 
@@ -51,7 +57,7 @@ func (r *GetReplicaLogInfoRequest) ReadFrom(src []byte) error {
 		t.Partitions = readList(&b, func(p *int32) { *p = b.Int32() })
 		tagged.Skip(&b)
 	})
-	tagged.Skip(&b)
+	tagged.Read(&b, func(tag uint32, _ *kbin.Reader) { r.RecordsLosses = r.RecordsLosses || tag == tagRecordsLosses })
 	return b.Complete()
 }
 
@@ -83,6 +89,10 @@ type GetReplicaLogInfoResponseTopicPartition struct {
 	Epochs []kafka.EpochStart
 	// HighWatermark is the replica's local high watermark. It is also a tagged field, and is 0 if the broker omits it.
 	HighWatermark int64
+	// Lost is the replica's evidence that its log has lost records at its end, or nil. Unflushed is true if the topic has opted out of flushing. Both are
+	// tagged fields, which release 0.10.0 omits.
+	Lost      *loss.Tail
+	Unflushed bool
 }
 
 // Default does nothing. Failure calls it by reflection on every response element.
@@ -132,19 +142,30 @@ func (r *GetReplicaLogInfoResponse) ReadFrom(src []byte) error {
 	return b.Complete()
 }
 
+// tagRecordsLosses is the tagged field of a request.
+const tagRecordsLosses = 0
+
 // The tagged fields of a replica.
 const (
 	tagEpochs        = 0 // the leader epoch and start offset of each epoch
 	tagHighWatermark = 1
+	tagLost          = 2 // the committed and the flushed offset, or empty
+	tagUnflushed     = 3
 	epochStartSize   = 4 + 8
 )
 
 func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte {
-	dst = kbin.AppendUvarint(append(dst, 2, tagEpochs), uint32(len(p.Epochs)*epochStartSize))
+	dst = kbin.AppendUvarint(append(dst, 4, tagEpochs), uint32(len(p.Epochs)*epochStartSize))
 	for _, e := range p.Epochs {
 		dst = kbin.AppendInt64(kbin.AppendInt32(dst, int32(e.Epoch)), int64(e.Start))
 	}
-	return kbin.AppendInt64(append(dst, tagHighWatermark, 8), p.HighWatermark)
+	dst = kbin.AppendInt64(append(dst, tagHighWatermark, 8), p.HighWatermark)
+	if p.Lost == nil {
+		dst = append(dst, tagLost, 0)
+	} else {
+		dst = kbin.AppendInt64(kbin.AppendInt64(append(dst, tagLost, 16), int64(p.Lost.Committed)), int64(p.Lost.Flushed))
+	}
+	return kbin.AppendBool(append(dst, tagUnflushed, 1), p.Unflushed)
 }
 
 // readTags reads the replica's tagged fields and skips unknown tags.
@@ -157,6 +178,12 @@ func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 			}
 		case tagHighWatermark:
 			p.HighWatermark = value.Int64()
+		case tagLost:
+			if len(value.Src) > 0 {
+				p.Lost = &loss.Tail{Committed: kafka.Offset(value.Int64()), Flushed: kafka.Offset(value.Int64())}
+			}
+		case tagUnflushed:
+			p.Unflushed = value.Bool()
 		}
 	})
 }

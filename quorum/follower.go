@@ -77,6 +77,23 @@ func (c *Controller) connect(ctx context.Context, to kafka.Endpoint) (*link.Conn
 	return link.Open(ctx, to, link.Options{Dial: c.cfg.Dial, ClientID: clientID, Peer: "controller", MaxResponse: maxFollowResponse})
 }
 
+// SendToActive sends one request to the active controller, which may be this one, on a new connection.
+func (c *Controller) SendToActive(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	to, ok := c.activeElsewhere()
+	if c.State().Active && len(c.cfg.Core.Endpoints) > 0 {
+		to, ok = c.controllerEndpoint(c.cfg.Core.Self)
+	}
+	if !ok {
+		return nil, errcode.NotController.Err()
+	}
+	conn, err := c.connect(ctx, to)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return conn.Do(ctx, req)
+}
+
 // awaitFollowing waits until the next report to the active controller is due. That is normally the next tick.
 //
 // On a combined node, a report is also due as soon as the log grows past the reported offset. Replies to metadata changes wait for the local broker

@@ -68,7 +68,7 @@ func peerName(at image.Endpoint) string { return "listener " + at.Name + " at" }
 
 // logRequest builds a request for the given partitions, grouped by topic.
 func logRequest(partitions []controller.PartitionKey) *protocol.GetReplicaLogInfoRequest {
-	req, index := new(protocol.GetReplicaLogInfoRequest), map[kafka.TopicID]int{}
+	req, index := &protocol.GetReplicaLogInfoRequest{RecordsLosses: true}, map[kafka.TopicID]int{}
 	for _, p := range partitions {
 		i, known := index[p.Topic]
 		if !known {
@@ -103,7 +103,7 @@ func logEnds(requested []controller.PartitionKey,
 				reported[key] = controller.LogEnd{
 					Broker: kafka.BrokerEpoch(resp.BrokerEpoch), Current: kafka.LeaderEpoch(p.CurrentLeaderEpoch),
 					Last:   kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
-					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark),
+					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark), Lost: p.Lost, Unflushed: p.Unflushed,
 				}
 			}
 		}

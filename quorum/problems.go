@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/internal/problem"
+	"kvorum/metadatalog/losses"
 	"kvorum/quorum/controller"
 )
 
@@ -17,6 +18,15 @@ func (c *Controller) OfflinePartitions() []problem.Problem {
 		return nil
 	}
 	return controller.AwaitingReplicas(state.Image, &c.cfg.Core.Settings, state.SilentReplicas)
+}
+
+// RecordedLosses reports the losses that no operator has cleared. Only the active controller reports them. Safe for concurrent use.
+func (c *Controller) RecordedLosses() []problem.Problem {
+	state := c.State()
+	if !state.Active {
+		return nil
+	}
+	return losses.Problems(losses.All(state.Image))
 }
 
 // DemotedBrokers explains why brokers are demoted. Only the active controller reports them. Safe for concurrent use.

@@ -82,7 +82,20 @@ func DescribeUnclean(ctx context.Context, c connection.Cluster, plan []Election)
 // Elect runs the elections of a plan. An election that is no longer needed is not an error. If only some elections fail, the error is [failure.Failures],
 // keyed by TOPIC-PARTITION.
 func Elect(ctx context.Context, cl connection.Cluster, plan []Election, unclean bool) error {
-	c := conn.Of(cl)
+	failed := failure.Failures{}
+	for batch := range slices.Chunk(plan, maxElectionsPerRequest) {
+		if err := electBatch(ctx, conn.Of(cl), batch, unclean, failed); err != nil {
+			return err
+		}
+	}
+	return failed.Err()
+}
+
+// maxElectionsPerRequest stays below the controllers' limit of records per request, and lets the brokers report their logs in time.
+const maxElectionsPerRequest = 1000
+
+// electBatch sends one request, and adds the elections that fail to failed.
+func electBatch(ctx context.Context, c *conn.Cluster, plan []Election, unclean bool, failed failure.Failures) error {
 	how := kadm.ElectPreferredReplica
 	if unclean {
 		how = kadm.ElectLiveReplica
@@ -97,7 +110,6 @@ func Elect(ctx context.Context, cl connection.Cluster, plan []Election, unclean 
 	if err != nil {
 		return fmt.Errorf("elect leaders: %w", err)
 	}
-	failed := failure.Failures{}
 	for topic, partitions := range responses {
 		for id, r := range partitions {
 			if r.Err != nil && !errors.Is(r.Err, kerr.ElectionNotNeeded) {
@@ -106,5 +118,5 @@ func Elect(ctx context.Context, cl connection.Cluster, plan []Election, unclean 
 			}
 		}
 	}
-	return failed.Err()
+	return nil
 }

@@ -22,18 +22,18 @@ func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.G
 		requested, out := &req.Topics[i], &res.Topics[i]
 		out.TopicID, out.Partitions = requested.TopicID, make([]protocol.GetReplicaLogInfoResponseTopicPartition, len(requested.Partitions))
 		for j, id := range requested.Partitions {
-			end, err := h.logEnd(c, requested.TopicID, kafka.PartitionID(id))
+			end, err := h.logEnd(c, requested.TopicID, kafka.PartitionID(id), req.RecordsLosses)
 			out.Partitions[j] = protocol.GetReplicaLogInfoResponseTopicPartition{
 				Partition: id, LastWrittenLeaderEpoch: int32(end.Last.Epoch), CurrentLeaderEpoch: int32(end.Current),
 				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errcode.CodeOf(err)), Epochs: end.Epochs,
-				HighWatermark: int64(end.HighWatermark),
+				HighWatermark: int64(end.HighWatermark), Lost: end.Lost, Unflushed: end.Unflushed,
 			}
 		}
 	}
 	return res
 }
 
-func (h *Handlers) logEnd(c *call, topic kafka.TopicID, id kafka.PartitionID) (replica.LogEnd, error) {
+func (h *Handlers) logEnd(c *call, topic kafka.TopicID, id kafka.PartitionID, recorded bool) (replica.LogEnd, error) {
 	t := c.image.Topic(topic)
 	if t == nil {
 		return replica.LogEnd{}, errcode.UnknownTopicID.Err()
@@ -42,5 +42,9 @@ func (h *Handlers) logEnd(c *call, topic kafka.TopicID, id kafka.PartitionID) (r
 	if err != nil {
 		return replica.LogEnd{}, err
 	}
-	return p.LogEnd()
+	end, err := p.LogEnd()
+	if err == nil {
+		end.Lost, end.Unflushed = p.LostTail(recorded)
+	}
+	return end, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/background"
+	"kvorum/broker/ledger"
 	"kvorum/broker/loadmeter"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/broker/repair"
@@ -29,6 +30,7 @@ import (
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/load"
+	"kvorum/protocol/loss"
 	"kvorum/protocol/mirror"
 	"kvorum/protocol/remotestatus"
 )
@@ -120,6 +122,8 @@ type Replicas interface {
 	Load(tp kafka.TopicPartition, size int64) (kafka.TopicID, load.Replica, bool)
 	TruncationGuard() *rebuild.TruncationGuard
 	Repairs() *repair.Repairer
+	Ledger() *ledger.Ledger
+	RecordLoss(cause loss.Cause, topic *image.Topic, id kafka.PartitionID, from, to kafka.Offset)
 	ServeRangeRead(*kmsg.FetchRequest) *kmsg.FetchResponse
 	AlterLogDir(tp kafka.TopicPartition, path string) error
 	DeleteRecords(context.Context, time.Duration, []replica.DeleteRecordsPartition,
@@ -210,6 +214,8 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeGuardrails, h.guard(kind, h.describeGuardrails))
 	out.Bind(protocol.KeyAlterGuardrails, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeRetentionHolds, h.guard(kind, reply(h.describeRetentionHolds)))
+	out.Bind(protocol.KeyDescribeLosses, h.guard(kind, h.describeLosses))
+	out.Bind(protocol.KeyAlterLosses, h.guard(kind, h.alterLosses))
 	out.Bind(protocol.KeyDescribeScrub, h.guard(kind, reply(h.scrub)))
 	out.Bind(protocol.KeyStartScrub, h.guard(kind, reply(h.scrub)))
 	out.Bind(protocol.KeyCompareReplica, h.guard(kind, reply(h.compareReplica)))

@@ -74,7 +74,7 @@ func (h *Handlers) logEnds(c *call, of []quorumrecovery.Logs) []quorumrecovery.L
 		result[i] = logs
 		result[i].Ends = make([]kafka.EpochOffset, len(logs.Partitions))
 		for j, id := range logs.Partitions {
-			end, err := h.logEnd(c, logs.Topic, id)
+			end, err := h.logEnd(c, logs.Topic, id, false)
 			if err != nil {
 				end.Last.Offset = kafka.NoOffset
 			}

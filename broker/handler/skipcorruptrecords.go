@@ -9,6 +9,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 	"kvorum/protocol/scrubbing"
 )
 
@@ -27,7 +28,9 @@ func (h *Handlers) skipCorruptRecords(ctx context.Context, c *call, req *protoco
 		skipped, err := h.cfg.Replicas.Repairs().Skip(ctx, p, q.From, q.To, repair.SkipOptions{DryRun: q.ValidateOnly, Force: q.Force})
 		ranges := make([]scrubbing.Range, len(skipped))
 		for i, r := range skipped {
-			ranges[i] = scrubbing.Range(r)
+			if ranges[i] = scrubbing.Range(r); !q.ValidateOnly {
+				h.cfg.Replicas.RecordLoss(loss.SkippedRecords, c.image.TopicByName(p.Topic), p.Partition, r.From, r.To)
+			}
 		}
 		return ranges, nil, err
 	})

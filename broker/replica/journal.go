@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -87,7 +88,9 @@ func (j *journal) read(dir string) {
 	read := map[partitionKey]journaled{}
 	if err == nil {
 		var changes map[partitionKey]*core.Proposal
-		changes, err = parseJournal(data)
+		var lines []string
+		changes, lines, err = parseJournal(data)
+		err = errors.Join(err, j.ps.ledger.Load(lines))
 		for key, change := range changes {
 			read[key] = journaled{change: change}
 		}
@@ -173,7 +176,22 @@ func (j *journal) prune() {
 	}
 }
 
-// write writes the undecided entries of a log directory if they differ from the file's content.
+// writeLedger stores the ledger in every online log directory, so that it survives the disk that has caused a loss. One copy is enough.
+func (j *journal) writeLedger() error {
+	var failures []error
+	paths := j.ps.dirs.OnlinePaths()
+	for _, dir := range paths {
+		if err := j.write(dir); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) < len(paths) {
+		return nil // The next prune retries the others.
+	}
+	return errors.Join(failures...)
+}
+
+// write writes the undecided entries of a log directory and the ledger if they differ from the file's content.
 func (j *journal) write(dir string) error {
 	j.writing.Lock()
 	defer j.writing.Unlock()
@@ -188,8 +206,9 @@ func (j *journal) write(dir string) error {
 		}
 		undecided[key] = e.change
 	}
-	data := appendJournal(nil, undecided)
-	if slices.Equal(data, was) || len(undecided) == 0 && was == nil {
+	lines := j.ps.ledger.Lines()
+	data := appendJournal(nil, undecided, lines...)
+	if slices.Equal(data, was) || len(undecided)+len(lines) == 0 && was == nil {
 		return nil
 	}
 	if err := (sidecar.Dir{FS: j.fs, Path: dir}).Replace(sidecar.ISRJournal, data); err != nil {

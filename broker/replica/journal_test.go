@@ -166,7 +166,7 @@ func drawChanges(t *rapid.T) map[partitionKey]*core.Proposal {
 func TestJournalReadsWhatItWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawChanges(t)
-		got, err := parseJournal(appendJournal(nil, want))
+		got, _, err := parseJournal(appendJournal(nil, want))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("read %v, %v; wrote %v", got, err, want)
 		}
@@ -174,9 +174,9 @@ func TestJournalReadsWhatItWrites(t *testing.T) {
 }
 
 func TestCorruptJournalsAreRejected(t *testing.T) {
-	for _, text := range []string{"1\n0\n", "0\n", "0\n1\n", "0\nx\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1\n",
+	for _, text := range []string{"2\n0\n", "0\n1\n{}\n", "0\n", "0\n1\n", "0\nx\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1\n",
 		"0\n1\nnotauuid 0 0 0 1 1:1\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1 1:\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 99999999999 1:1\n"} {
-		if got, err := parseJournal([]byte(text)); err == nil {
+		if got, _, err := parseJournal([]byte(text)); err == nil {
 			t.Errorf("%q was parsed as %v, want an error", text, got)
 		}
 	}
@@ -188,11 +188,11 @@ func FuzzJournal(f *testing.F) {
 	f.Add([]byte("0\n0\n"))
 	f.Add([]byte("0\n1\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		first, err := parseJournal(data)
+		first, _, err := parseJournal(data)
 		if err != nil {
 			return
 		}
-		again, err := parseJournal(appendJournal(nil, first))
+		again, _, err := parseJournal(appendJournal(nil, first))
 		if err != nil || !reflect.DeepEqual(first, again) {
 			t.Fatalf("round trip of %v returned %v, %v", first, again, err)
 		}

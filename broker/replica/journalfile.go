@@ -25,7 +25,9 @@ import (
 //	0
 //	1
 //	3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077
-const journalVersion = "0"
+//
+// A file that also has the lines of a ledger.Ledger has its own version. They follow the proposals, and count as entries.
+const journalVersion, ledgerVersion = "0", "1"
 
 // errCorruptJournal is wrapped by every error about the content of the file.
 var errCorruptJournal = errors.New("corrupt file")
@@ -53,7 +55,7 @@ func readJournal(fs vfs.FS, dir string) ([]byte, error) {
 func CheckJournal(fs vfs.FS, dir string) error {
 	data, err := readJournal(fs, dir)
 	if err == nil {
-		_, err = parseJournal(data)
+		_, _, err = parseJournal(data)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", sidecar.ISRJournal.Name, err)
@@ -61,8 +63,12 @@ func CheckJournal(fs vfs.FS, dir string) error {
 	return nil
 }
 
-func appendJournal(dst []byte, changes map[partitionKey]*core.Proposal) []byte {
-	dst = fmt.Appendf(dst, "%s\n%d\n", journalVersion, len(changes))
+func appendJournal(dst []byte, changes map[partitionKey]*core.Proposal, ledger ...string) []byte {
+	version := journalVersion
+	if len(ledger) > 0 {
+		version = ledgerVersion
+	}
+	dst = fmt.Appendf(dst, "%s\n%d\n", version, len(changes)+len(ledger))
 	keys := slices.SortedFunc(maps.Keys(changes), func(a, b partitionKey) int {
 		if c := bytes.Compare(a.topic[:], b.topic[:]); c != 0 {
 			return c
@@ -80,32 +86,39 @@ func appendJournal(dst []byte, changes map[partitionKey]*core.Proposal) []byte {
 		}
 		dst = append(dst, '\n')
 	}
+	for _, line := range ledger {
+		dst = append(append(dst, line...), '\n')
+	}
 	return checkpoint.Seal(dst, 1)
 }
 
-func parseJournal(data []byte) (map[partitionKey]*core.Proposal, error) {
+func parseJournal(data []byte) (_ map[partitionKey]*core.Proposal, ledger []string, _ error) {
 	out := map[partitionKey]*core.Proposal{}
 	if len(data) == 0 {
-		return out, nil
+		return out, nil, nil
 	}
 	lines := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
-	if lines[0] != journalVersion || len(lines) < 2 {
-		return nil, fmt.Errorf("%w: unsupported version %.40q, expected %s", errCorruptJournal, lines[0], journalVersion)
+	if lines[0] != journalVersion && lines[0] != ledgerVersion || len(lines) < 2 {
+		return nil, nil, fmt.Errorf("%w: unsupported version %.40q, expected %s or %s", errCorruptJournal, lines[0], journalVersion, ledgerVersion)
 	}
 	if n, err := strconv.Atoi(lines[1]); err != nil || n != len(lines)-2 {
-		return nil, fmt.Errorf("%w: header declares %.40q entries, found %d", errCorruptJournal, lines[1], len(lines)-2)
+		return nil, nil, fmt.Errorf("%w: header declares %.40q entries, found %d", errCorruptJournal, lines[1], len(lines)-2)
 	}
 	for i, line := range lines[2:] {
+		if lines[0] == ledgerVersion && strings.HasPrefix(line, "{") {
+			ledger = append(ledger, line)
+			continue
+		}
 		key, change, err := parseProposal(line)
 		if err != nil {
-			return nil, fmt.Errorf("%w: line %d: %w", errCorruptJournal, i+3, err)
+			return nil, nil, fmt.Errorf("%w: line %d: %w", errCorruptJournal, i+3, err)
 		}
 		out[key] = change
 	}
 	if _, err := textsum.Check(data); err != nil {
-		return nil, fmt.Errorf("%w: %w", errCorruptJournal, err)
+		return nil, nil, fmt.Errorf("%w: %w", errCorruptJournal, err)
 	}
-	return out, nil
+	return out, ledger, nil
 }
 
 func parseProposal(line string) (partitionKey, *core.Proposal, error) {

@@ -1,6 +1,9 @@
 package replica
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/protocol/loss"
+)
 
 // LogEnd describes the end of a replica's log, and the leader epoch as of which that is certain.
 type LogEnd struct {
@@ -13,6 +16,9 @@ type LogEnd struct {
 	Epochs []kafka.EpochStart
 	// HighWatermark proves that the records below it are committed.
 	HighWatermark kafka.Offset
+	// Lost and Unflushed are the results of Partition.LostTail. Partition.LogEnd does not set them.
+	Lost      *loss.Tail
+	Unflushed bool
 }
 
 // LogEnd returns the end of the replica's log, regardless of which broker is the leader.

@@ -15,6 +15,7 @@ import (
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 )
 
 // A replica that has lost records may still be the leader, or be in the ISR or ELR. It is held offline until the image
@@ -47,8 +48,6 @@ const (
 	lossRecovering
 	// lossRetained means that the replica's incomplete log was renamed to a stray, which may have records that the leader lacks.
 	lossRetained
-	// lossPermanent means that the replica was elected, so no other replica can restore the records.
-	lossPermanent
 )
 
 type lostReplica struct {
@@ -146,7 +145,8 @@ func (p *Partition) reportLoss(reason string) {
 	}
 	p.gone = p.errHeld()
 	p.wakeAll()
-	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true}, lossReported)
+	tail := &loss.Tail{Committed: p.Log().HighWatermark(), Flushed: p.Log().RecoveryPoint()}
+	p.owner.losses.set(p, storage.Loss{Reason: reason, Running: true, Topic: p.topicID, Tail: tail}, lossReported)
 }
 
 // switchLog replaces the log of a running replica with one that was just opened. If the new log has lost records, the replica goes offline first, so
@@ -294,7 +294,7 @@ func (p *Partition) trackLoss(state *image.Partition) {
 		p.owner.losses.put(p, r)
 	case !ok || r.stage != lossRecovering || state.Leader == kafka.NoLeader:
 	case state.Leader == p.owner.self:
-		p.owner.losses.set(p, r.Loss, lossPermanent)
+		p.owner.losses.remove(p) // The metadata log or the ledger has the loss.
 		p.owner.logger.Error("a replica that has lost records was elected leader; replication cannot restore records beyond its log end offset",
 			"partition", p.name, "reason", r.Reason, "log_end", p.Log().LogEnd())
 	case slices.Contains(state.ISR, p.owner.self):
@@ -359,11 +359,6 @@ var lossProblems = [...]problem.Problem{
 	lossRetained: {
 		Warning: true, Impact: "The broker fetches the partitions again. The incomplete logs use disk space and may contain records that no leader has.",
 		Remedy: "When the replicas are in sync, see `kvorum partitions strays list`, and delete the incomplete logs that you no longer need.",
-	},
-	lossPermanent: {
-		Warning: true, Impact: "No available replica had more records, so this broker became leader. Consumers cannot read the lost records.",
-		Remedy: "Check `kvorum partitions set-aside list` for a copy before you produce the records again from their source. " +
-			"Restarting the broker clears this warning.",
 	},
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/background"
+	"kvorum/broker/ledger"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/replica/rebuild"
@@ -98,6 +99,7 @@ type Partitions struct {
 
 	incarnations Incarnations
 	losses       losses
+	ledger       *ledger.Ledger
 
 	brokerEpoch          func() kafka.BrokerEpoch
 	isrs, dirAssignments *reports
@@ -152,10 +154,14 @@ func New(c Config) *Partitions {
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { FlushAll(all) })
 	ps.journal = newJournal(ps, c.FS)
+	ps.ledger = ledger.New(ps.journal.writeLedger, c.Log)
 	ps.rebuilder = rebuild.New(rebuild.Config{Dirs: c.Dirs, FS: c.FS, Client: ps.client, Scheduler: c.Scheduler, NowMs: ps.nowMs})
 	ps.truncationGuard = ps.rebuilder.Guard()
 	ps.repairer = repair.New(repair.Config{Self: c.Self, Dirs: c.Dirs, Replicas: repairHost{ps}, Clock: c.Clock, Log: c.Log})
 	ps.image.Store(image.Empty())
+	for _, dir := range c.Dirs.OnlinePaths() {
+		ps.journal.read(dir)
+	}
 	ps.rebuilder.SetRate(ps.newSettings(image.Empty()).layers.Number(rebuild.RateConfig))
 	return ps
 }

@@ -33,6 +33,9 @@ func (ps *Partitions) sendDirectories(ctx context.Context) bool {
 	if len(batch) == 0 {
 		return true
 	}
+	if !ps.ledger.Save() { // The previous assignment may be the only durable evidence that a replica has lost its directory.
+		return false
+	}
 	req := ps.assignments(batch)
 	resp, err := ps.controller.Do(ctx, req)
 	response, ok := resp.(*kmsg.AssignReplicasToDirsResponse)

@@ -45,6 +45,7 @@ func establishedReplicas(p *image.Partition) int {
 func (p *Partition) applyRole(a assignment, s core.State) {
 	defer p.reconsiderTier()
 	p.trackLoss(a.state)
+	p.observeTail(a.state)
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()
 	if leads == (p.leader != nil) && a.state.LeaderEpoch == p.epoch {

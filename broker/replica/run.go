@@ -22,6 +22,7 @@ func (ps *Partitions) Run(ctx context.Context) {
 	work.Go(func() { ps.runRepairs(ctx) })
 	work.Go(func() { ps.truncationGuard.Run(ctx) })
 	work.Go(func() { ps.runLosses(ctx) })
+	work.Go(func() { ps.ledger.Run(ctx, ps.controller.Do, ps.clock) })
 	work.Go(func() { ps.watchSlowFollowers(ctx) })
 	work.Wait()
 }
@@ -39,6 +40,7 @@ func (ps *Partitions) watchLag(ctx context.Context) {
 			return
 		}
 		ps.tick()
+		ps.pruneLedger()
 		ps.journal.prune()
 		timer.Reset(interval)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/loss"
 )
 
 // Loss is evidence that a replica no longer has records that it once had. The controllers may still count the replica as
@@ -15,6 +16,10 @@ type Loss struct {
 	Suspected bool
 	// Running is true if this process has already served the replica.
 	Running bool
+	// Tail is what the checkpoints show about the lost end of the log of the topic with the ID Topic. It is nil if the loss is only suspected, or if the log
+	// is known to have been empty. The log's owner sets both, because it has the checkpoints.
+	Tail  *loss.Tail
+	Topic kafka.TopicID
 }
 
 // Loss returns what was found missing when the log was opened, or nil.

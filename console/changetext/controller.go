@@ -9,11 +9,13 @@ import (
 
 	"kvorum/metadatalog/balancerstate"
 	"kvorum/metadatalog/historyid"
+	"kvorum/metadatalog/losses"
 	"kvorum/metadatalog/retentionhold"
+	"kvorum/protocol/loss"
 )
 
-// controllerChange describes a change to an entry that the balancer, guardrails, mirrors or retention holds store. It returns "" for a resource that it does
-// not know.
+// controllerChange describes a change to an entry that the balancer, guardrails, mirrors, losses or retention holds store. It returns "" for a resource that
+// it does not know.
 func controllerChange(resource, key string, before, after *string) string {
 	switch resource {
 	case balancerstate.Pauses.Resource().Name:
@@ -28,6 +30,8 @@ func controllerChange(resource, key string, before, after *string) string {
 		return retentionHoldChange(key, before, after)
 	case historyid.Resource().Name:
 		return "History ID of the metadata log " + verb(before, after, "assigned", "changed", "removed")
+	case losses.Table.Resource().Name:
+		return lossChange(before, after)
 	case "guardrails":
 		return guardrailChange(key, before, after)
 	}
@@ -46,6 +50,20 @@ func retentionHoldChange(id string, before, after *string) string {
 		topic = "topic " + decode(*entry, retentionhold.Hold{Topic: id}).Topic
 	}
 	return "Retention and compaction of " + topic + either(after == nil, " resumed", " suspended")
+}
+
+func lossChange(before, after *string) string {
+	var l loss.Loss
+	if entry := cmp.Or(after, before); entry != nil {
+		l = decode(*entry, l)
+	}
+	if l.Accepted && after != nil {
+		return "Loss of " + l.Subject() + " accepted"
+	}
+	if l.Cause == loss.UnacceptedTail {
+		return "Partition " + l.Subject() + either(after == nil, " no longer waits", " waits") + " for an operator to accept a loss"
+	}
+	return "Loss of " + l.Subject() + " (" + string(l.Cause) + ")" + either(after == nil, " cleared", " recorded")
 }
 
 func pauseChange(after *string) string {

@@ -43,7 +43,7 @@ var Events = []string{
 	"partition directory removed", "lost log detected", "replica given up", "records lost on every disk", "truncated records set aside",
 	"committed records set aside", "earlier batch deduplicated", "disk stalled", "disk low on space", "follower slowed down", "false accusation",
 	"broker demoted", "fenced as unreachable", "slow follower removed", "acks=1 withheld by a deposed leader",
-	"records restored from the WAL", "WAL checkpointed", "WAL drained", "stopped before a flush",
+	"records restored from the WAL", "WAL checkpointed", "WAL drained", "stopped before a flush", "lost tail accepted", "lost tail recorded",
 }
 
 // BalancerEvents returns the events that a set of runs with the balancer must cover. They include every fault of the other runs during a move.

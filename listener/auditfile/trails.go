@@ -53,6 +53,16 @@ func (all Trails) Problems(node kafka.NodeID) (found []problem.Problem) {
 	return found
 }
 
+// Dropped counts the events that any of the trails has dropped, because of a flood or of failed writes.
+func (all Trails) Dropped() (events uint64) {
+	for _, t := range all {
+		if t != nil {
+			events += t.flood.Load() + t.lost.Load()
+		}
+	}
+	return events
+}
+
 // Describe implements prometheus.Collector.
 func (all Trails) Describe(out chan<- *prometheus.Desc) {
 	for _, t := range all {

@@ -22,6 +22,8 @@ const (
 	reportsMissing
 	// operatorNeeded means that no automatic election is possible.
 	operatorNeeded
+	// tailLost means that the best log lacks records at its end, and no operator has accepted that.
+	tailLost
 )
 
 // AwaitingReplicas explains why each leaderless partition has no leader. Partitions that wait for the same brokers for the same reason share one
@@ -35,6 +37,9 @@ func AwaitingReplicas(img *image.Image, s *Settings, unreported []kafka.BrokerID
 			continue
 		}
 		reason, brokers := pass.change(ref, part).leaderlessReason(img)
+		if _, withheld := pass.unaccepted(ref); withheld && reason == reportsMissing {
+			reason = tailLost
+		}
 		if reason == reportsMissing {
 			brokers = slices.DeleteFunc(slices.Clone(part.Replicas), func(id kafka.BrokerID) bool { return !slices.Contains(unreported, id) })
 		}
@@ -95,6 +100,10 @@ func (o leaderlessReason) problem(brokers []kafka.BrokerID) problem.Problem {
 	case operatorNeeded:
 		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
 		p.Remedy = "start as many of the replicas as possible, then request an unclean election"
+	case tailLost:
+		p.Summary = "records at the end of the best log are lost, so a leader would give their offsets to other records"
+		p.Impact = "the partitions cannot be read or written until an operator accepts the loss"
+		p.Remedy = "see `kvorum cluster losses list`, restore the logs if a copy exists, and run `kvorum cluster losses accept`"
 	}
 	return p
 }

@@ -5,6 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol/loss"
 )
 
 // This file compares the logs of a partition's replicas. Two logs that have a record of the same leader epoch at the
@@ -22,6 +23,10 @@ type LogEnd struct {
 	Epochs []kafka.EpochStart
 	// HighWatermark is a lower bound on the committed offset. It may be far behind after a restart.
 	HighWatermark kafka.Offset
+	// Lost is the evidence that the log has lost records at its end since the replica was last in sync, or nil.
+	Lost *loss.Tail
+	// Unflushed is true if the topic has opted out of flushing on this broker.
+	Unflushed bool
 }
 
 // LogEnds holds log reports by partition and broker.

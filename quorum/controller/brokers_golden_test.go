@@ -162,7 +162,7 @@ func TestDecisionsMatchApacheKafkaLogs(t *testing.T) {
 			wrote := logs[test.run].between(test.first, test.last)
 			in := logs[test.run].input(t, test.first)
 			got := test.decide(t, in, wrote)
-			compareRecords(t, in.Image, got.Records, wrote)
+			compareRecords(t, in.Image, withoutLosses(got.Records), wrote) // Apache Kafka records no losses.
 		})
 	}
 }

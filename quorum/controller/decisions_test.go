@@ -13,9 +13,11 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/losses"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 )
 
 // requests lists every kind of decision with its relative frequency. The run function generates a request for the episode's state and handles it. It
@@ -293,6 +295,10 @@ func checkStoredConfig(im *image.Image, r *record.ConfigRecord) error {
 	resource := image.Resource{Type: image.ResourceType(r.ResourceType), Name: r.ResourceName}
 	if resource.Type == image.ResourceTopic && im.TopicByName(resource.Name) == nil {
 		return fmt.Errorf("topic %s has configs but does not exist", resource.Name)
+	}
+	if resource == losses.Table.Resource() {
+		_, err := loss.ParseKey(r.Name)
+		return err
 	}
 	if r.Value == nil || resource.Type == image.ResourceBroker || resource.Type == image.ResourceController && replication.IsResource(resource.Name) {
 		return nil

@@ -56,7 +56,7 @@ func ElectLeaders(in Input, req *kmsg.ElectLeadersRequest) (Decision, *kmsg.Elec
 		}
 		resp.Topics = append(resp.Topics, result)
 	}
-	if len(pass.records) > maxUserRecords {
+	if len(pass.records)-pass.lossRecords > maxUserRecords {
 		return reject(errcode.New(errcode.PolicyViolation, "Unable to perform excessively large batch operation."))
 	}
 	return pass.decision(), resp
@@ -99,8 +99,7 @@ func (p *partitionPass) electLeader(in Input, topic *image.Topic, name string, i
 		c.election = electPreferred
 	}
 	if kind == electionUnclean {
-		c.election, c.cleanOnly = electUnclean, false // the operator has accepted the risk of data loss
-		c.candidates = reportsFor(in, ref.key(), part, c.mayLead).candidates(part)
+		c.electBest(in.Image, reportsFor(in, ref.key(), part, c.mayLead)) // the operator has accepted the risk of data loss
 	}
 	if p.apply(ref, c) == nil {
 		if kind == electionPreferred {

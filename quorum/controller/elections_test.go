@@ -83,7 +83,7 @@ func TestElectLeaders(t *testing.T) {
 		{2, "down", 0, errcode.InvalidRequest},
 	} {
 		d, code := electOne(w.in, test.kind, test.topic, test.id)
-		if code != test.want || (len(d.Records) == 1) != (code == errcode.None) {
+		if code != test.want || (len(withoutLosses(d.Records)) == 1) != (code == errcode.None) {
 			t.Errorf("%d %s-%d: %s", test.kind, test.topic, test.id, code)
 		}
 	}
@@ -102,7 +102,7 @@ func TestElectLeaders(t *testing.T) {
 				got[fmt.Sprint(topic.Topic, "-", p.Partition)] = errcode.Code(p.ErrorCode)
 			}
 		}
-		if len(got) != 2 || got["down-0"] != errcode.None || got["dead-0"] != errcode.EligibleLeadersNotAvailable || len(d.Records) != 1 {
+		if len(got) != 2 || got["down-0"] != errcode.None || got["dead-0"] != errcode.EligibleLeadersNotAvailable || len(withoutLosses(d.Records)) != 1 {
 			t.Errorf("%v", got)
 		}
 		w.apply(d)

@@ -20,6 +20,9 @@ type partitionPass struct {
 	rules    partitionRules
 	records  []record.Message
 	changed  map[PartitionKey]*image.Partition // allocated on first use
+	// lossRecords counts the records that concern the table of losses, and wallMs is the time of such a loss.
+	lossRecords int
+	wallMs      int64
 	// recover lists the partitions that remain leaderless and could get a leader through unclean recovery. It may contain duplicates.
 	recover []PartitionKey
 	// singleVisit is true if no partition is visited twice, so that changes need not be stored in changed. This matters because a failed broker may host
@@ -49,7 +52,7 @@ type topicRules struct {
 }
 
 func newPartitionPass(in Input) *partitionPass {
-	p := &partitionPass{img: in.Image, settings: in.Settings, faults: in.Faults, rules: rulesOf(in.Image), dead: kafka.NoLeader}
+	p := &partitionPass{img: in.Image, settings: in.Settings, faults: in.Faults, rules: rulesOf(in.Image), dead: kafka.NoLeader, wallMs: in.WallMs()}
 	if (in.Settings.FenceOnDeath || p.rules.migratingZk) && in.Sessions != nil {
 		p.presumed = func(id kafka.BrokerID) bool {
 			return in.Sessions.presumedDead(id, in.NowMs)
@@ -160,6 +163,9 @@ func (p *partitionPass) changeAs(u isrUpdate, ref partitionRef, part *image.Part
 func (p *partitionPass) apply(ref partitionRef, c *partitionChange) *record.PartitionChangeRecord {
 	r := c.record()
 	if r != nil {
+		if r.Leader >= 0 && leaderless(c.old) || c.choseUnclean {
+			p.recordElection(ref, c)
+		}
 		p.records = append(p.records, record.Message{Record: r, Version: p.rules.mv.PartitionVersion()})
 		p.storeChange(ref, c.old, r)
 	}

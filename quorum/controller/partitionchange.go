@@ -60,6 +60,9 @@ type partitionChange struct {
 	diskReplaced kafka.BrokerID
 	// lossy is set by an election that may have lost data.
 	lossy bool
+	// choseUnclean is set by an election that needed electUnclean. shortfall is what the caller knows about the log of that leader.
+	choseUnclean bool
+	shortfall    shortfall
 	// uncleanShutdown is a broker that may have lost data and therefore also leaves the ELR, or kafka.NoLeader.
 	uncleanShutdown kafka.BrokerID
 	// rebooted is a broker that stays eligible after a power loss (see needsWitness), or kafka.NoLeader.
@@ -99,7 +102,7 @@ func newPartitionChange(topicID kafka.TopicID, id kafka.PartitionID, old *image.
 		old: old, topicID: topicID, id: id, rules: rules,
 		uncleanShutdown: kafka.NoLeader, rebooted: kafka.NoLeader, compared: kafka.NoLeader, diskReplaced: kafka.NoLeader, successor: kafka.NoLeader,
 		isr: old.ISR, replicas: old.Replicas, removing: old.Removing, adding: old.Adding, elr: old.ELR,
-		recovery: old.Recovery,
+		recovery: old.Recovery, shortfall: shortfall{from: kafka.NoOffset, to: kafka.NoOffset, givesUp: true},
 	}
 }
 
@@ -224,7 +227,8 @@ func (c *partitionChange) electLeader() (leader kafka.BrokerID, unclean bool) {
 	}
 	if c.election == electUnclean {
 		leader = c.uncleanLeader()
-		return leader, leader != kafka.NoLeader
+		c.choseUnclean = leader != kafka.NoLeader
+		return leader, c.choseUnclean
 	}
 	return kafka.NoLeader, false
 }

@@ -62,15 +62,18 @@ func recoveryStrategyOf(img *image.Image, s *Settings, topic string) recoveryStr
 	return recoveryBalanced
 }
 
-// strategyFor returns the strategy for a partition of the current topic. A single replica needs no log comparison, and Apache Kafka brokers cannot
-// take part in one.
+// strategyFor returns the strategy for a partition of the current topic. Apache Kafka brokers cannot take part in a log comparison. A single
+// replica reports too, because it may know of a loss, but it waits for an operator only in that case.
 func (p *partitionPass) strategyFor(part *image.Partition) recoveryStrategy {
 	if p.topic.recovery == recoveryOff || p.settings.UncleanRecovery == RecoveryAlways {
 		return p.topic.recovery
 	}
 	preventsComparison := func(id kafka.BrokerID) bool { return p.cannotReportLogs(id) && !declaredLost(p.img, part, id) }
-	if len(part.Replicas) == 1 || slices.ContainsFunc(part.Replicas, preventsComparison) {
+	switch {
+	case slices.ContainsFunc(part.Replicas, preventsComparison):
 		return recoveryOff
+	case len(part.Replicas) == 1:
+		return max(p.topic.recovery, recoveryBalanced)
 	}
 	return p.topic.recovery
 }
@@ -187,7 +190,7 @@ func ReportsMissing(in Input, keys []PartitionKey) bool {
 
 // RecoverLeaders elects leaders based on in.Logs, the reports from the replicas that ReplicasToQuery returned. It returns in retry the partitions for
 // which the reports were insufficient. Every other partition either has a leader or will be listed in Decision.Recover again when the event that it
-// waits for occurs. The decision is not atomic.
+// waits for occurs. A partition whose best log has lost its tail waits for an operator. The decision is not atomic.
 func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 	pass := newPartitionPass(in)
 	for _, r := range open {
@@ -205,13 +208,25 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 			retry = append(retry, r)
 			continue
 		}
-		c.election, c.cleanOnly, c.candidates = electUnclean, false, reports.candidates(part)
+		c.electBest(in.Image, reports)
+		if !pass.mayContinue(ref, c) {
+			pass.withhold(ref, c.shortfall)
+			continue
+		}
 		if best := reports.best(part); slices.Equal(c.candidates, []kafka.BrokerID{best}) {
 			c.compared = best
 		}
 		pass.apply(ref, c)
 	}
 	return pass.decision(), retry
+}
+
+// electBest makes the change an unclean election of the best log among the reports.
+func (c *partitionChange) electBest(img *image.Image, reports logReports) {
+	c.election = electUnclean
+	c.cleanOnly = false
+	c.candidates = reports.candidates(c.old)
+	c.shortfall = reports.shortfall(img, c.old, c.uncleanLeader())
 }
 
 // collect adds a partition to p.recover if a change leaves it leaderless and unclean recovery could elect a leader.

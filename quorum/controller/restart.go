@@ -72,9 +72,10 @@ func (p *partitionPass) restartReplica(id kafka.BrokerID, r restart, ref partiti
 }
 
 // needsWitness reports whether a member of the ELR is elected only after its log has been compared with another replica's. That applies after a power loss,
-// because a disk that has lost flushed records looks the same as one that has not. Such a replica is in both the ELR and the last known ELR.
+// because a disk that has lost flushed records looks the same as one that has not. Such a replica is in both the ELR and the last known ELR. A single
+// replica can have no witness.
 func (c *partitionChange) needsWitness(id kafka.BrokerID) bool {
-	return c.recovers() && id != c.compared && (id == c.rebooted || slices.Contains(c.old.LastKnownELR, id))
+	return c.recovers() && len(c.replicas) > 1 && id != c.compared && (id == c.rebooted || slices.Contains(c.old.LastKnownELR, id))
 }
 
 // witnessed reports whether a member of the ELR is online together with another replica. The best of their logs then has every committed record, even if

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 	"kvorum/quorum/controller"
 )
@@ -190,12 +191,19 @@ func (c *Core) endRound() {
 	}
 	if err := c.apply(d); err != nil {
 		c.note(true, "unclean recovery: %v", err)
-	} else if n := len(d.Records); n > 0 {
+	} else if n := len(slices.DeleteFunc(slices.Clone(d.Records), isConfig)); n > 0 {
 		c.note(true, "unclean recovery: elected the replica with the best log for %d partitions that had no eligible replica", n)
+	} else if len(d.Records) > 0 {
+		c.note(true, "unclean recovery: %d partitions stay offline because their best log has lost records; see `kvorum cluster losses list`", len(d.Records))
 	}
 	if len(r.known) == 0 {
 		r.failureLogged = nil
 	}
+}
+
+func isConfig(m record.Message) bool {
+	_, ok := m.Record.(*record.ConfigRecord)
+	return ok
 }
 
 func (c *Core) stepLogsReported(ev LogsReported) {

@@ -26,6 +26,8 @@ type failure struct {
 	retryAt time.Time
 	// offset is the offset at which an invalid batch should have begun.
 	offset kafka.Offset
+	// recorded is true once Config.Defective has been called.
+	recorded bool
 }
 
 // permanent reports whether an error lasts until an operator repairs an object.

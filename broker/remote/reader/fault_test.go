@@ -64,7 +64,8 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 			l := f.upload(object.Options{ChunkSize: 1000})
 			f.dropChecksums(0)
 			restore := f.edit(0, c.kind, c.change)
-			r, stop := f.start(Config{CacheBytes: 1 << 20})
+			var defects atomic.Int32
+			r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(core.Partition, core.Segment) { defects.Add(1) }})
 			defer stop()
 			want := f.local(0, 20)
 			for range 200 {
@@ -79,6 +80,12 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 			}
 			if p := r.Problems(); len(p) != 1 || p[0].Kind != c.want || !strings.Contains(p[0].Summary, filepath.Base(f.path(0, c.kind))) {
 				t.Fatalf("got problems %v, want one of kind %s that names the object", p, c.want)
+			}
+			time.Sleep(maintenanceInterval)
+			recorded := defects.Load()
+			time.Sleep(3 * maintenanceInterval)
+			if recorded == 0 || defects.Load() != recorded {
+				t.Errorf("the defect was recorded %d times at first and %d times in all", recorded, defects.Load())
 			}
 			restore()
 			time.Sleep(3 * maintenanceInterval)

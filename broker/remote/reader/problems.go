@@ -102,6 +102,21 @@ func (r *Reader) recheck(ctx context.Context) {
 		// The cache records and logs the outcome.
 		_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 	}
+	// A segment that is being deleted can lose its objects before this broker's catalog shows that, so only a repeated failure counts.
+	for _, f := range r.currentFailures() {
+		if r.config.Defective != nil && permanent(f.err) && f.count > 1 && !f.recorded {
+			r.config.Defective(f.partition, f.segment)
+			r.cache.markRecorded(f.key)
+		}
+	}
+}
+
+func (c *cache) markRecorded(k key) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.failures[k]; f != nil {
+		f.recorded = true
+	}
 }
 
 func (t *task) reread(f failure) error {

@@ -62,6 +62,8 @@ type Config struct {
 	MaxPending int
 	// QuotaWindow is the period over which the fetch quota is measured. The zero value selects Apache Kafka's default.
 	QuotaWindow quota.Window
+	// Defective is called once for a failure that a recheck has confirmed as a missing or corrupt object. It may be nil.
+	Defective func(core.Partition, core.Segment)
 	// Clock and Logger may be nil.
 	Clock  clock.Clock
 	Logger *slog.Logger

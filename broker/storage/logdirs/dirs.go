@@ -25,6 +25,7 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/watched"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 )
 
 // ErrNoLog is returned if no log directory contains the partition.
@@ -174,6 +175,9 @@ type directory struct {
 	exhaustionLoggedMs atomic.Int64 // when resource exhaustion was last logged
 	deletingBytes      atomic.Int64 // size of the removed logs whose files still exist
 	logs               int          // number of current logs; guarded by Dirs.mu
+
+	// absent holds the result of tailOf for the partitions that were in the checkpoints at startup, but had no directory. It does not change.
+	absent map[kafka.TopicPartition]*loss.Tail
 
 	// writing serializes writes to the checkpoint files.
 	writing     sync.Mutex

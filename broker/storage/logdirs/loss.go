@@ -11,13 +11,14 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/loss"
 )
 
 // This file compares the partition directories with each log directory's inventory. storage.Open checks the files of one log.
 
 // openInventory reads the inventory of a directory. A directory that Apache Kafka or an earlier release wrote has none,
 // and then the checkpoints tell which partitions had records. names lists the directory.
-func (d *Dirs) openInventory(dir *directory, names []string, checkpoints ...checkpoint.Offsets) error {
+func (d *Dirs) openInventory(dir *directory, names []string, recovery, high checkpoint.Offsets) error {
 	if d.o.Lost == nil {
 		return nil
 	}
@@ -25,11 +26,20 @@ func (d *Dirs) openInventory(dir *directory, names []string, checkpoints ...chec
 	if err != nil {
 		return err
 	}
-	for _, offsets := range checkpoints {
+	for _, offsets := range []checkpoint.Offsets{recovery, high} {
 		for p, offset := range offsets {
 			if !existed && offset > 0 {
 				inv.entries[p], inv.stale = inventoryEntry{}, true
 			}
+		}
+	}
+	dir.absent = map[kafka.TopicPartition]*loss.Tail{}
+	for p, hw := range high {
+		dir.absent[p] = tailOf(dir.clean, hw, recovery[p])
+	}
+	for _, name := range names {
+		if p, ok := PartitionOf(name); ok {
+			delete(dir.absent, p)
 		}
 	}
 	if dir.clean { // Every log was flushed, and another program may have replaced logs since the topic IDs were recorded.
@@ -39,6 +49,14 @@ func (d *Dirs) openInventory(dir *directory, names []string, checkpoints ...chec
 	dir.inventory = inv
 	d.inventoryWritten(dir, inv.start(d.o.Clock.Now().UnixNano()))
 	return nil
+}
+
+// tailOf returns the evidence that the checkpoints give about a lost log. It returns nil if they prove that the log was empty. high may be kafka.NoOffset.
+func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
+	if clean && high == 0 && recovery == 0 {
+		return nil
+	}
+	return &loss.Tail{Committed: max(high, 0), Flushed: recovery}
 }
 
 // AssumeNoLostWrites declares that the directories have everything that the previous process wrote, so that recovery can tell corruption from torn writes. It
@@ -180,13 +198,28 @@ func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned ka
 	}
 	for _, dir := range d.dirs {
 		if _, ok := dir.listed(p, topic); ok {
-			return &storage.Loss{Reason: fmt.Sprintf("the partition directory in %s is missing or has no topic ID", dir.Path)}
+			tail, checkpointed := dir.absent[p]
+			if !checkpointed {
+				tail = new(loss.Tail)
+			}
+			return &storage.Loss{Reason: fmt.Sprintf("the partition directory in %s is missing or has no topic ID", dir.Path), Topic: topic, Tail: tail}
 		}
 	}
 	if assigned == kafka.DirectoryLost || !assigned.Reserved() && !slices.Contains(online, assigned) && len(online) == len(d.dirs) {
-		return &storage.Loss{Reason: "the log directory that held the replica has failed, was replaced, or is no longer in log.dirs"}
+		const reason = "the log directory that held the replica has failed, was replaced, or is no longer in log.dirs"
+		return &storage.Loss{Reason: reason, Topic: topic, Tail: new(loss.UnknownTail)}
 	}
 	return nil
+}
+
+// OnlinePaths returns the paths of the online directories.
+func (d *Dirs) OnlinePaths() (paths []string) {
+	for _, dir := range d.dirs {
+		if dir.failure.Load() == nil {
+			paths = append(paths, dir.Path)
+		}
+	}
+	return paths
 }
 
 // Forget removes a partition from the inventories, so that its absence is no longer a loss.

@@ -59,6 +59,9 @@ func (o *logOwner) SegmentCreated(l *storage.Log) {
 }
 
 func (o *logOwner) Lost(loss storage.Loss) {
+	if e := o.entry; !loss.Suspected {
+		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery)
+	}
 	if o.inventoried {
 		o.dirs.o.Lost(o.entry.partition, loss)
 	}

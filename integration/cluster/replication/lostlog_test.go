@@ -124,7 +124,10 @@ func TestALostLogIsRestoredFromTheOtherReplicas(t *testing.T) {
 	cluster.RemoveInUse(t, partitionDir(victim, "running"))
 	cluster.RemoveInUse(t, partitionDir(victim, "single"))
 	awaitComplete(ctx, t, d, "running")
+	d.Await(ctx, "kvorum cluster losses list", "unaccepted-tail")
+	d.Must(ctx, "kvorum cluster losses accept single --yes")
 	d.NoError(d.NewClient(kgo.DefaultProduceTopic("single")).ProduceSync(ctx, kgo.StringRecord("online again")).FirstErr())
-	d.Await(ctx, "kvorum cluster health", "have lost records (single-0")
+	d.Await(ctx, "kvorum cluster health || true", fmt.Sprintf("are lost (single-0, offsets 0 to at least %d)", lossRecords-1))
+	d.Must(ctx, "kvorum cluster losses clear single --yes")
 	d.AwaitHealthy(ctx)
 }

@@ -67,6 +67,9 @@ func TestCorruptionRunbook(t *testing.T) {
 	run(skip, 0, "orders-0")
 	d.Await(ctx, scrub+" && echo intact", "\nintact")
 	run("kvorum topic consume orders -p 0 -o :end -f '%v '", 0, "first third ")
+	d.Await(ctx, "kvorum cluster losses list", "controllers")
+	run("kvorum cluster health", 2, "corrupt records were skipped (orders-0, offsets 1 to 1)")
+	run("kvorum cluster losses clear orders --yes", 0, "skipped-records")
 	if cluster.Logged(t, "SkipCorruptRecords", d.Brokers...) == 0 {
 		t.Error("the request was not audited")
 	}

@@ -283,13 +283,18 @@ func (r *round) repairVictim() error {
 var electCommand = regexp.MustCompile("kvorum partitions elect [^`\n]*--unclean[^`\n]*")
 
 // recover waits until every partition is online and in sync on all surviving brokers. That must not require a manual election unless a machine never
-// returns. It reports whether it ran a manual election.
+// returns, nor an accepted loss unless a disk is damaged and one replica could commit alone. It reports whether it ran a manual election.
 func (r *round) recover() (elected bool) {
 	r.await("all partitions are online and in sync", func(ctx context.Context) error {
 		if err := r.liveBrokersAre(ctx, r.survivors); err != nil {
 			return err
 		}
 		err := r.inSync(ctx, r.survivors)
+		if errors.Is(err, errOffline) && r.mayLoseTail() {
+			out, failed := r.Run(ctx, "kvorum cluster losses accept --all --yes")
+			r.logf("kvorum cluster losses accept\n%s", out)
+			err = errors.Join(err, failed)
+		}
 		if errors.Is(err, errOffline) && r.fault == neverReturns {
 			health, _ := r.Run(ctx, "kvorum cluster health") // The exit status is 2.
 			if command := electCommand.FindString(health); command != "" {
@@ -304,9 +309,17 @@ func (r *round) recover() (elected bool) {
 	return elected
 }
 
+// mayLoseTail reports whether the damaged disk can have held the only in-sync replica, which needs min.insync.replicas=1.
+func (r *round) mayLoseTail() bool { return r.topology != reference && r.damaged.Client != "" }
+
 // verifyHealth checks that `kvorum cluster health` reports a lost machine or a forked history, and otherwise passes.
 func (r *round) verifyHealth(forks map[int32]int64) {
 	r.await("health reflects the cluster's state", func(ctx context.Context) error {
+		if r.mayLoseTail() && r.fault != neverReturns {
+			if _, err := r.Run(ctx, "kvorum cluster losses clear --all --yes"); err != nil {
+				return err
+			}
+		}
 		out, err := r.Run(ctx, "kvorum cluster health -o json")
 		switch {
 		case len(forks) > 0 && !strings.Contains(out, string(problem.RecordsSetAside)):

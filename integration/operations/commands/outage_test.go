@@ -170,8 +170,7 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 	brokers[0].Format(ctx, t, q.ClusterID)
 	brokers[0].Start(t)
 	o.await(0, "cluster brokers", "\n101 127.0.0.1 "+port(brokers[0].Client)+" - up ")
-	// The broker's replicated partitions are copied again. For the partition with no other replica, the broker may be elected automatically because it
-	// was the last leader.
+	// The broker's replicated partitions are copied again. The partition with no other replica waits until the operator accepts its loss.
 	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		code, output := o.run("cluster", "health")
 		if code == 0 {
@@ -180,7 +179,8 @@ func TestCommandsDuringAnOutage(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("the cluster did not become healthy with the new disk:\n%s", output)
 		}
-		o.run("partitions", "elect", "--unclean", "--topics", "single")
+		o.run("cluster", "losses", "accept", "single", "--yes")
+		o.run("cluster", "losses", "clear", "single", "--yes")
 	}
 }
 

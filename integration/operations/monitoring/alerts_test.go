@@ -163,6 +163,7 @@ func (s *testCluster) recordsAreCorrupt() {
 	s.fires(nil, "KvorumRecordsDamaged", "KvorumRecordsUnrecoverable")
 	s.run("partitions skip-corrupt " + topic + "-0 --yes")
 	s.resolves(nil, "KvorumRecordsDamaged", "KvorumRecordsUnrecoverable")
+	s.run("cluster losses clear --all --yes")
 	for _, b := range s.brokers {
 		copies, _ := filepath.Glob(filepath.Join(b.DataDir(), "kvorum-set-aside-*.records")) // The pattern is valid.
 		for _, path := range copies {

@@ -30,6 +30,8 @@ type Cluster struct {
 	Recovery sync.RWMutex
 	// MetadataReverted is true from a recovery that may lose recent metadata changes until the next audit has ended.
 	MetadataReverted atomic.Bool
+	// ObjectsLost is true once a step has deleted objects from the bucket. A broker can find that rounds later.
+	ObjectsLost atomic.Bool
 
 	credentials credentials
 

@@ -37,6 +37,9 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 		checkSetAside(c, h)
 		failures = append(failures, exportAndDelete(ctx, c, "partitions set-aside"))
 	}
+	if h.Mentions("cluster losses") {
+		failures = append(failures, attendLosses(ctx, c))
+	}
 	for _, f := range h.All() {
 		if command := confirmation.FindString(f.Remedy); command != "" {
 			failures = append(failures, c.Run(ctx, "%s --yes", command).Err())

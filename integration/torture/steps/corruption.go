@@ -260,6 +260,7 @@ func (s step) loseObjects(ctx context.Context) error {
 		if len(objects) == 0 {
 			return errSkipped
 		}
+		s.Main.ObjectsLost.Store(true)
 		for range 3 {
 			key := plan.Pick(s.rand, objects...).Key
 			s.note("%s", key)

@@ -400,6 +400,7 @@ func (b *Broker) assign(im *image.Image, t *image.Topic, id kafka.PartitionID, s
 			b.w.Event("log creation deferred by an unconfirmed image")
 			return
 		}
+		b.noteLostDirectory(name, t.ID, state)
 		p = b.open(name, t.ID)
 		b.Replicas = append(b.Replicas, p)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/incarnation"
+	"kvorum/broker/ledger"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/integration/sim/internal/powerloss"
@@ -38,6 +39,8 @@ type disk struct {
 	clean    bool
 	// journal holds the ISR expansions that were proposed but not decided yet. Each is durable before it is sent.
 	journal map[kafka.TopicPartition]*core.Proposal
+	// ledger holds the evidence of lost tails. Every change is durable.
+	ledger *ledger.Ledger
 }
 
 // checkpoint holds a partition's entries in the checkpoint files.
@@ -47,6 +50,7 @@ func newDisk(generation byte) disk {
 	return disk{
 		generation: generation, fs: vfs.NewCrashableMem(), checkpoints: map[kafka.TopicPartition]checkpoint{},
 		inventory: map[kafka.TopicPartition]kafka.TopicID{}, journal: map[kafka.TopicPartition]*core.Proposal{}, durable: map[kafka.TopicPartition]kafka.Offset{},
+		ledger: ledgerOf(nil),
 	}
 }
 
@@ -56,6 +60,7 @@ func (d *disk) copied(inode uint64) disk {
 	c.inode, c.fs = inode, vfs.NewCrashableMem()
 	c.checkpoints, c.inventory, c.journal = maps.Clone(d.checkpoints), maps.Clone(d.inventory), maps.Clone(d.journal)
 	c.metadata, c.durable = slices.Clone(d.metadata), maps.Clone(d.durable)
+	c.ledger = ledgerOf(d.ledger.Lines())
 	if d.identity != nil {
 		c.identity = new(*d.identity)
 	}
@@ -119,6 +124,7 @@ func (b *Broker) removeDirectory(name kafka.TopicPartition) {
 
 // verifyLogs opens the logs in the inventory, and returns the identity that the broker must register with.
 func (b *Broker) verifyLogs(begun incarnation.Start, fresh kafka.UUID) incarnation.Start {
+	b.ledger = ledgerOf(b.ledger.Lines())
 	for _, name := range allPartitions() {
 		id, listed := b.inventory[name]
 		if !listed {

@@ -11,6 +11,7 @@ import (
 	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
 )
 
 // A reassignment removes a broker's replica of a partition and later adds it back. The log is deleted, and the new log must replicate all records
@@ -92,6 +93,7 @@ func (w *World) destinations() (ids []kafka.BrokerID) {
 func (b *Broker) removeReplica(name kafka.TopicPartition, id kafka.TopicID) {
 	departure := deletion.Departure{Lagging: true}
 	if p := b.Replica(name); p != nil {
+		b.ledger.RemoveTails(func(key statetable.Partition) bool { return key == p.ledgerKey() })
 		departure = p.departure()
 		p.updateCheckpoint(func(c *checkpoint) { c.highWatermark, c.start = p.Log.HighWatermark(), p.Log.LogStart() })
 		p.resign()

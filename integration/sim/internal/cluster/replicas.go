@@ -85,6 +85,7 @@ func (p *Replica) openLog(config storage.LogConfig, clean bool) {
 	p.Broker.watchLoss(&o)
 	p.Log = p.Broker.openLog(o)
 	p.Log.SetHighWatermark(c.highWatermark)
+	p.noteLostTail(c)
 }
 
 // logOwner maintains the checkpoints of a replica's log.
@@ -136,6 +137,7 @@ func (p *Replica) applyImage(im *image.Image, state *image.Partition) {
 	if state.LeaderEpoch < p.Epoch {
 		return
 	}
+	p.observeTail(state)
 	if p.w.deletions != nil {
 		p.closeGap(state)
 		p.applyConfig(im)

@@ -41,6 +41,7 @@ func (b *Broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.Logs
 				ev.Logs[key] = controller.LogEnd{
 					Broker: b.epoch, Current: p.Epoch, Last: kafka.EpochOffset{Epoch: p.Log.Epochs().Latest(), Offset: p.Log.LogEnd()},
 					Epochs: p.Log.Epochs().Recent(), HighWatermark: p.Log.HighWatermark(),
+					Lost: b.ledger.ReportTail(p.ledgerKey(), true), Unflushed: !b.w.Plan.Flush,
 				}
 			}
 		}
@@ -60,6 +61,9 @@ func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID,
 	leader, _ := reported(now.Leader)
 	for _, other := range now.Replicas {
 		end, ok := reported(other)
+		if ok && end.Lost != nil && end.Lost.Committed > leader.Last.Offset {
+			c.checkLossRecorded(topic, id, leader.Last.Offset, is)
+		}
 		if ok && end.Last.Offset > leader.Last.Offset && continues(end, leader.Last) {
 			c.w.Failf("TheLongestLogLeads", "controller %d elected broker %d (log end %v) for partition %d, but the log of broker %d ends at %v",
 				c.id, now.Leader, leader.Last, id, other, end.Last)

@@ -31,7 +31,7 @@ func Command() *cobra.Command {
 	connect.AddAsNode(cmd.PersistentFlags())
 	cmd.AddCommand(infoCommand(&flags), brokersCommand(&flags), healthCommand(&flags), configCommand(&flags), logDirsCommand(&flags),
 		balancerCommand(&flags), maintenanceCommand(&flags), decommissionCommand(&flags), unregisterCommand(&flags), featuresCommand(&flags),
-		restoreCommand(&flags), scrubCommand(&flags))
+		restoreCommand(&flags), scrubCommand(&flags), lossesCommand(&flags))
 	return cmd
 }
 

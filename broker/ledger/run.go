@@ -1,0 +1,74 @@
+package ledger
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/clock"
+	"kvorum/protocol"
+	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
+	"kvorum/security/link"
+)
+
+// retryInterval is the pause after a failure to store or to report, and the timeout of a report.
+const retryInterval = 5 * time.Second
+
+// Send sends a request to the active controller.
+type Send func(context.Context, kmsg.Request) (kmsg.Response, error)
+
+// Run stores every change and hands the losses to the active controller, until ctx is done.
+func (l *Ledger) Run(ctx context.Context, send Send, c clock.Clock) {
+	defer l.Save()
+	for retry := false; ctx.Err() == nil; {
+		l.await(ctx, c, retry)
+		retry = !l.Save()
+		for batch := range slices.Chunk(l.Kept(), loss.MaxPerRequest) {
+			if err := report(ctx, send, batch); err != nil {
+				l.log.Debug("cannot report losses to the controllers", "error", err) // Health reports them in the meantime.
+				retry = true
+				break
+			}
+			l.remove(batch)
+		}
+	}
+}
+
+func (l *Ledger) await(ctx context.Context, c clock.Clock, retry bool) {
+	var due <-chan time.Time
+	if retry {
+		timer := c.NewTimer(retryInterval)
+		defer timer.Stop()
+		due = timer.C()
+	}
+	select {
+	case <-l.wake:
+	case <-due:
+	case <-ctx.Done():
+	}
+}
+
+// report checks first that the active controller knows the request, because any other would close the connection.
+func report(ctx context.Context, send Send, batch []loss.Loss) error {
+	ctx, cancel := context.WithTimeout(ctx, retryInterval)
+	defer cancel()
+	versions := link.NewAPIVersionsRequest()
+	protocol.QueryOwnRequests(&versions.UnknownTags)
+	resp, err := send(ctx, versions)
+	if err != nil {
+		return err
+	}
+	if !protocol.ServesOwnRequest(&resp.(*kmsg.ApiVersionsResponse).UnknownTags, protocol.KeyReportLosses) {
+		return errors.New("the active controller does not record losses")
+	}
+	document, _ := json.Marshal(loss.Report{Losses: batch}) // A report always encodes.
+	if resp, err = send(ctx, protocol.NewDocumentRequest(protocol.KeyReportLosses, "", document)); err != nil {
+		return err
+	}
+	return errcode.Code(resp.(*protocol.DocumentResponse).ErrorCode).Err()
+}

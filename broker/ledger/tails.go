@@ -1,0 +1,94 @@
+package ledger
+
+import (
+	"maps"
+	"slices"
+
+	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/statetable"
+	"kvorum/protocol/loss"
+)
+
+// tail is the evidence of one replica. It lasts until the replica is in sync or is elected, because opening a log removes the evidence from its files.
+type tail struct {
+	Topic     kafka.TopicID     `json:"topic_id"`
+	Partition kafka.PartitionID `json:"partition"`
+	loss.Tail
+	// Followed is true if another replica has led since the loss.
+	Followed bool `json:"followed,omitempty"`
+
+	// single is true if this process has found the only loss that the entry covers.
+	single bool
+	// reported is true if a controller that records losses has received the evidence since the partition last had a leader.
+	reported bool
+}
+
+// NoteTail adds evidence that a replica has lost records at its end. It is durable after the next Save.
+func (l *Ledger) NoteTail(p statetable.Partition, evidence loss.Tail) {
+	defer l.changed()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	old, known := l.tails[p]
+	if known {
+		evidence = evidence.Merge(old.Tail)
+	}
+	l.tails[p] = tail{Topic: p.Topic, Partition: p.Partition, Tail: evidence, single: !known}
+}
+
+// RetractTail undoes NoteTail for a log whose fault has turned out to be before its end, unless the log is also shorter than its checkpoints.
+func (l *Ledger) RetractTail(p statetable.Partition, end kafka.Offset) {
+	l.RemoveTails(func(other statetable.Partition) bool {
+		t := l.tails[other]
+		return other == p && t.single && end >= max(t.Committed, t.Flushed)
+	})
+}
+
+// RemoveTails forgets the evidence of the partitions for which obsolete returns true. obsolete must not call the Ledger.
+func (l *Ledger) RemoveTails(obsolete func(statetable.Partition) bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	before := len(l.tails)
+	if maps.DeleteFunc(l.tails, func(p statetable.Partition, _ tail) bool { return obsolete(p) }); len(l.tails) < before {
+		l.changed()
+	}
+}
+
+// ReportTail returns a replica's evidence for a log report, or nil. recorded is true if the receiver records the loss that its election causes.
+func (l *Ledger) ReportTail(p statetable.Partition, recorded bool) *loss.Tail {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t, ok := l.tails[p]
+	if !ok {
+		return nil
+	}
+	t.reported = t.reported || recorded
+	l.tails[p] = t
+	return &t.Tail
+}
+
+// Observe advances a replica's evidence when its broker applies a partition's state. If the replica is elected by a controller that has not seen the
+// evidence, Observe keeps the loss itself. elected is that loss, without its end offset.
+func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected loss.Loss) {
+	p := statetable.Partition{Topic: elected.TopicID, Partition: elected.Partition}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	t, ok := l.tails[p]
+	if !ok || state.Leader == kafka.NoLeader {
+		return
+	}
+	defer l.changed()
+	if !slices.Contains(state.ISR, self) {
+		// The election of that leader has settled the lost offsets, which may since have been given to other records.
+		l.tails[p] = tail{Topic: p.Topic, Partition: p.Partition, Tail: loss.UnknownTail, Followed: true}
+		return
+	}
+	delete(l.tails, p)
+	// A follower can join the ISR and be elected within one image, and has then lost nothing.
+	if state.Leader == self && !t.reported && (!t.Followed || state.Recovery == image.Recovering) {
+		if t.Committed > elected.From {
+			elected.To = t.Committed
+		}
+		l.merge(elected)
+	}
+}

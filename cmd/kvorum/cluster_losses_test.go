@@ -1,0 +1,127 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"kvorum/admin/health"
+	"kvorum/admin/losses"
+	"kvorum/broker/kvorumtest"
+	"kvorum/cmd/kvorum/internal/exit"
+)
+
+// lossCluster is one node whose files a test can remove.
+type lossCluster struct {
+	*kvorumtest.Cluster
+	t   *testing.T
+	dir string
+}
+
+func startLossCluster(t *testing.T, options ...kvorumtest.Option) *lossCluster {
+	dir := t.TempDir()
+	return &lossCluster{kvorumtest.StartCluster(t, 1, append(options, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))...), t, dir}
+}
+
+// produce writes records to partition 0, and returns the offset of the last one.
+func (c *lossCluster) produce(topic string, records int) (offset int64) {
+	c.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer client.Close()
+	for range records {
+		r, err := client.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic}).First()
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		offset = r.Offset
+	}
+	return offset
+}
+
+// restart removes partition directories while the node is stopped.
+func (c *lossCluster) restart(remove ...string) {
+	c.t.Helper()
+	c.Stop(1)
+	for _, name := range remove {
+		if err := os.RemoveAll(filepath.Join(c.dir, name)); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	if err := c.Start(c.t.Context(), 1); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// await waits until the cluster lists exactly the given losses, and health fails because of them.
+func (c *lossCluster) await(want ...string) {
+	c.t.Helper()
+	awaitHealth(c.t, c.Bootstrap, func(h *health.Report) bool {
+		var all []losses.Entry
+		var got []string
+		if json.Unmarshal([]byte(kvorum(c.t, "cluster", "losses", "list", "-o", "json", "-b", c.Bootstrap).stdout), &all) != nil {
+			return false
+		}
+		for _, e := range all {
+			if e.KeptBy == nil {
+				got = append(got, strings.TrimSpace(fmt.Sprint(e.Subject(), " ", e.Cause, " ", e.Offsets())))
+			}
+		}
+		named := slices.ContainsFunc(h.Findings, func(f health.Finding) bool { return strings.Contains(f.Remedy, "kvorum cluster losses") })
+		return slices.Equal(got, want) && len(all) == len(want) && h.Healthy == (len(want) == 0) && named != h.Healthy
+	})
+}
+
+func TestLostLogStaysOfflineUntilAcceptedAndFailsHealthUntilCleared(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t)
+	broker := c.Bootstrap
+	done(t, "topic", "create", "orders", "payments", "empty", "--partitions", "1", "-b", broker)
+	done(t, "topic", "create", "risky", "--partitions", "1", "-c", "unclean.leader.election.enable=true", "-b", broker)
+	for _, topic := range []string{"orders", "payments", "risky"} {
+		c.produce(topic, 10)
+	}
+	c.restart("orders-0", "payments-0", "risky-0", "empty-0")
+	const lost, unaccepted = " lost-tail 0 to at least 9", " unaccepted-tail 0 to at least 9"
+	c.await("orders-0"+unaccepted, "payments-0"+unaccepted, "risky-0"+lost)
+	if offsets := []int64{c.produce("empty", 1), c.produce("risky", 1)}; !slices.Equal(offsets, []int64{0, 0}) {
+		t.Errorf("the partitions that need no operator continue at %v", offsets)
+	}
+
+	// The files no longer show the loss, so only the ledger prevents an election.
+	c.restart()
+	want(t, done(t, "cluster", "losses", "accept", "--all", "--dry-run", "-b", broker), "payments-0")
+	if r := kvorum(t, "cluster", "losses", "clear", "orders", "--yes", "-b", broker); r.code != exit.Failure {
+		t.Errorf("clearing an unaccepted loss: %+v", r)
+	}
+	c.await("orders-0"+unaccepted, "payments-0"+unaccepted, "risky-0"+lost)
+
+	done(t, "cluster", "losses", "accept", "--all", "--yes", "-b", broker)
+	if offset := c.produce("orders", 1); offset != 0 {
+		t.Errorf("orders continues at offset %d", offset)
+	}
+	c.restart()
+	c.await("orders-0"+lost, "payments-0"+lost, "risky-0"+lost)
+	done(t, "cluster", "losses", "clear", "orders", "--yes", "-b", broker)
+	c.await("payments-0"+lost, "risky-0"+lost)
+	done(t, "cluster", "losses", "clear", "--all", "--yes", "-b", broker)
+	c.restart()
+	c.await()
+}
+
+func TestBrokerReportsALostTailIfTheControllerComparesNoLogs(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t, kvorumtest.Property("unclean.recovery.manager.enabled", "false"))
+	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
+	c.produce("orders", 10)
+	c.restart("orders-0")
+	c.await("orders-0 lost-tail 0 to at least 9")
+}
