@@ -1,0 +1,231 @@
+package editlog
+
+import (
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"maps"
+	"slices"
+
+	"kvorum/internal/vfs"
+)
+
+const (
+	// padding is the least number of zeros that a file gets after its edits, and block is the unit in which it grows.
+	padding = 3 << 10
+	block   = 4 << 10
+	// slack is how many obsolete edits a file may have, beyond one per entry, before Sync compacts it.
+	slack = 256
+)
+
+func paddedSize(end int64) int64 { return (end + padding + block - 1) / block * block }
+
+// Save writes the changes without an fsync. If it fails, the next call tries again. On a full disk, it fails only if the zeros do not suffice, or if the file
+// system copies on write.
+func (f *File) Save() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	return f.save()
+}
+
+// save implements Save. f.writing must be held.
+func (f *File) save() error {
+	if f.closed || f.failure != nil {
+		return f.failure
+	}
+	if f.outdated {
+		return f.replace()
+	}
+	changes, _ := f.take(false)
+	if len(changes) == 0 {
+		return nil
+	}
+	left, err := f.append(changes)
+	if len(left) > 0 {
+		f.retry(left)
+	}
+	switch {
+	case f.outdated:
+		return f.replace()
+	case err == nil, vfs.Exhausted(err) && len(left) > 0 && !left[0].urgent:
+		return nil
+	}
+	return f.failed(err)
+}
+
+func (f *File) failed(err error) error {
+	err = fmt.Errorf("write %s: %w", f.path, err)
+	if vfs.SyncFailed(err) {
+		f.failure = err
+	}
+	return err
+}
+
+// append writes as many changes as the disk allows, and returns the others. f.writing must be held.
+func (f *File) append(changes []change) (left []change, err error) {
+	file, err := f.open()
+	if err != nil || f.outdated {
+		return changes, err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	var text []byte
+	sequence := f.last.Sequence
+	if f.edits == 0 {
+		sequence++
+		text = edit{sequence, 0, headerKey, header(f.last.ID)}.appendTo(text)
+	}
+	ends := make([]int, len(changes))
+	for i, c := range changes {
+		text = edit{sequence + uint64(i+1), f.durable, c.key, c.value}.appendTo(text)
+		ends[i] = len(text)
+	}
+	n := len(changes)
+	full := f.grow(file, paddedSize(f.end+int64(len(text))))
+	for full != nil && n > 0 && (!changes[n-1].urgent || f.end+int64(ends[n-1]) > f.size) {
+		n--
+	}
+	if n == 0 {
+		return changes, full
+	}
+	if _, err := file.WriteAt(text[:ends[n-1]], f.end); err != nil {
+		f.torn = true
+		return changes, err
+	}
+	sequence += uint64(n)
+	f.edits += int(sequence - f.last.Sequence)
+	f.end += int64(ends[n-1])
+	if f.last.Sequence = sequence; changes[0].urgent {
+		f.required = sequence
+	}
+	if n < len(changes) || !vfs.Exhausted(full) {
+		return changes[n:], full
+	}
+	return nil, nil
+}
+
+// open opens the file for an append. It sets f.outdated instead if another program has removed or replaced the file.
+func (f *File) open() (vfs.File, error) {
+	if f.edits == 0 {
+		f.size, f.torn = 0, false
+		return vfs.Create(f.fs, f.path)
+	}
+	info, err := f.fs.Stat(f.path)
+	if f.outdated = errors.Is(err, iofs.ErrNotExist) || err == nil && info.Size() < f.size; f.outdated {
+		return nil, nil
+	}
+	file, err := vfs.OpenReadWrite(f.fs, f.path)
+	if err != nil || !f.torn {
+		return file, err
+	}
+	// New edits reuse the sequence numbers of the torn ones, so those must be gone for good.
+	if _, err = file.WriteAt(make([]byte, f.size-f.end), f.end); err == nil {
+		err = vfs.SyncError(f.path, file.Sync())
+	}
+	if f.torn = err != nil; f.torn {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+// grow extends the zeros to a size.
+func (f *File) grow(file vfs.File, size int64) error {
+	if size <= f.size {
+		return nil
+	}
+	_, err := file.WriteAt(make([]byte, size-f.size), f.size)
+	if err == nil {
+		f.size = size
+	}
+	return err
+}
+
+// replace atomically and durably replaces the file with one edit per entry. f.writing must be held.
+func (f *File) replace() error {
+	changes, entries := f.take(true)
+	last := f.last.Sequence + uint64(1+len(entries))
+	text := edit{f.last.Sequence + 1, last, headerKey, header(f.last.ID)}.appendTo(nil)
+	for i, key := range slices.Sorted(maps.Keys(entries)) {
+		text = edit{f.last.Sequence + uint64(2+i), last, key, entries[key]}.appendTo(text)
+	}
+	end := int64(len(text))
+	if err := vfs.Replace(f.fs, f.path, append(text, make([]byte, paddedSize(end)-end)...)); err != nil {
+		f.retry(changes)
+		if failure := f.fs.Remove(vfs.Temporary(f.path)); failure != nil { // The rename may have taken place.
+			f.outdated = f.outdated || !vfs.NoSpace(err)
+		}
+		return f.failed(err)
+	}
+	f.last.Sequence, f.durable, f.edits = last, last, 1+len(entries)
+	f.end, f.size = end, paddedSize(end)
+	f.named, f.torn, f.outdated = true, false, false
+	return nil
+}
+
+// Sync makes the changes durable, except that it does no fsync for hints alone. If the disk is full, it makes as many durable as it can, in the order in which
+// they were made, and returns that error.
+func (f *File) Sync() error {
+	f.syncing.Lock()
+	defer f.syncing.Unlock()
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if f.obsolete() && !f.closed && f.failure == nil {
+		if err := f.replace(); !vfs.Exhausted(err) {
+			return err
+		}
+	}
+	unsaved := f.save()
+	if f.closed || f.required <= f.durable || unsaved != nil && !vfs.Exhausted(unsaved) {
+		return unsaved
+	}
+	written, named := f.last.Sequence, f.named
+	file, err := vfs.OpenReadWrite(f.fs, f.path)
+	if err != nil {
+		return f.failed(err)
+	}
+	f.writing.Unlock()
+	if err = vfs.SyncAndClose(file, f.path); err == nil && !named {
+		err = vfs.SyncDir(f.fs, f.fs.PathDir(f.path))
+	}
+	f.writing.Lock()
+	switch {
+	case f.closed && !vfs.SyncFailed(err): // The directory may have been renamed.
+		return nil
+	case err != nil:
+		return f.failed(err)
+	}
+	f.durable, f.named = max(f.durable, written), true
+	return unsaved
+}
+
+// obsolete reports whether most edits of the file have been overridden. f.writing must be held.
+func (f *File) obsolete() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.edits > 2*len(f.entries)+slack
+}
+
+// Rewrite atomically and durably replaces the file. Any later damage to it is then evident without an expected position.
+func (f *File) Rewrite() error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if f.closed || f.failure != nil {
+		return f.failure
+	}
+	return f.replace()
+}
+
+// Check reads the file again, and replaces it if it is not what was written. It reports whether that was the case.
+func (f *File) Check() (damaged bool, err error) {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	if f.closed || f.edits == 0 {
+		return false, nil
+	}
+	c, size, err := read(f.fs, f.path, Position{})
+	if err != nil && !errors.Is(err, ErrVersion) {
+		return false, err
+	}
+	damaged = c.condition != Intact || c.last != f.last || c.torn && !f.torn || size < f.size
+	f.outdated = f.outdated || damaged
+	return damaged, f.save()
+}
