@@ -59,7 +59,7 @@ func TestToolsUseTheTopicIDsOfTheInventory(t *testing.T) {
 			t.Errorf("locate in %s: %+v, %v", dir, at, err)
 		}
 	}
-	if must(os.Remove(filepath.Join(crashed, "kvorum-partitions"))); !reported(crashed) {
+	if must(os.Remove(filepath.Join(crashed, "kvorum-journal"))); !reported(crashed) {
 		t.Error("verify accepts a file that cannot be restored")
 	}
 }

@@ -50,7 +50,7 @@ func TestVerifyRequiresIndexesOnlyOfFlushedSegments(t *testing.T) {
 	}
 	expect("never flushed", crashed, 0)
 	must(checkpoint.WriteCleanShutdown(vfs.Default, crashed, 1))
-	expect("clean shutdown", crashed, 2)
+	expect("clean shutdown", crashed, 3) // Such a shutdown also leaves a manifest.
 	must(checkpoint.RemoveCleanShutdown(vfs.Default, crashed))
 	must(os.WriteFile(filepath.Join(crashed, checkpoint.RecoveryPoint), checkpoint.Offsets{{Topic: "t"}: 1}.Append(nil), 0o644))
 	expect("below the recovery point", crashed, 2)

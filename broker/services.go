@@ -256,7 +256,6 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	running.Go(func() { b.faults.Run(ctx, faultObserver{b.replicas, b.redirector}) })
 	running.Go(func() { b.scrubber.Run(ctx) })
 	running.Go(func() { b.redirector.Run(ctx) })
-	running.Go(func() { b.markRequiredRelease(ctx) })
 	running.Go(func() { b.mirroring.Run(ctx) })
 	running.Go(func() { b.runMirrorSync(ctx) })
 	running.Go(func() { b.retryUnresolvedConfigs(ctx) })

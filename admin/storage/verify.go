@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 
@@ -54,13 +55,17 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 	logDir := partitions[0].logDir()
 	v := &Verification{Findings: []FileFinding{}, Running: localdir.CheckStopped(logDir) != nil}
 	v.checkReplayed(logDir)
+	files, err := verify.OpenLogDir(vfs.Default, logDir)
+	if err != nil {
+		return nil, err
+	}
 	if filepath.Clean(dir) == logDir {
-		if err := v.checkDirectory(logDir); err != nil {
+		if err := v.checkDirectory(files, logDir); err != nil {
 			return nil, err
 		}
 	}
 	ids := logdirs.TopicIDsIn(vfs.Default, logDir)
-	verifyPartition, err := partitionVerifier(logDir)
+	verifyPartition, err := partitionVerifier(files, logDir)
 	if err != nil {
 		return nil, err
 	}
@@ -91,11 +96,11 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 }
 
 // partitionVerifier returns the check for the partitions of a log directory, which depends on whether the broker shut down cleanly.
-func partitionVerifier(logDir string) (func(string, kafka.TopicPartition) (verify.Report, error), error) {
+func partitionVerifier(files *verify.LogDir, logDir string) (func(string, kafka.TopicPartition) (verify.Report, error), error) {
 	_, clean, err := checkpoint.ReadCleanShutdown(vfs.Default, logDir)
 	if err != nil || clean {
 		return func(path string, _ kafka.TopicPartition) (verify.Report, error) {
-			return verify.Partition(vfs.Default, path)
+			return files.Partition(path, math.MaxInt64)
 		}, err
 	}
 	points, err := checkpoint.ReadOffsets(vfs.Default, filepath.Join(logDir, checkpoint.RecoveryPoint))
@@ -103,13 +108,13 @@ func partitionVerifier(logDir string) (func(string, kafka.TopicPartition) (verif
 		return nil, err
 	}
 	return func(path string, p kafka.TopicPartition) (verify.Report, error) {
-		return verify.UncleanPartition(vfs.Default, path, points[p])
+		return files.Partition(path, points[p])
 	}, nil
 }
 
 // checkDirectory checks the files that belong to a log directory itself.
-func (v *Verification) checkDirectory(dir string) error {
-	findings, err := verify.LogDirectory(vfs.Default, dir)
+func (v *Verification) checkDirectory(files *verify.LogDir, dir string) error {
+	findings, err := files.Files()
 	for _, f := range findings {
 		v.Findings = append(v.Findings, FileFinding{f.File, f.Position, int64(f.Offset), f.Err.Error()})
 	}
@@ -121,7 +126,7 @@ func (v *Verification) checkDirectory(dir string) error {
 
 // beingWritten reports whether a finding concerns data that a running broker may still be writing: an index of the last segment, or the end of its
 // last batch.
-func beingWritten(dir string, f verify.Finding) bool {
+func beingWritten(dir string, f verify.Defect) bool {
 	segments, err := filepath.Glob(filepath.Join(dir, "*.log")) // sorted by name
 	if err != nil || len(segments) == 0 {
 		return false

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -21,8 +22,11 @@ import (
 	"kvorum/admin/scrub"
 	"kvorum/broker/kvorumtest"
 	"kvorum/broker/scrub/core"
+	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/problem"
 	"kvorum/internal/testkit/testwait"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/scrubbing"
 )
@@ -156,15 +160,17 @@ func TestBackgroundScrubRepairs(t *testing.T) {
 	testwait.Until(t, "the segment is repaired", f.edit(2, 3, flipBit))
 }
 
-// editStopped is like edit, and leaves no local evidence of the change.
+// editStopped is like edit, and leaves no local evidence of the change: the directory looks as if Apache Kafka had written it.
 func (f *fixture) editStopped(broker, offset int, change func([]byte) []byte) (restored func() bool) {
 	f.restart(broker, func() {
 		restored = f.edit(broker, offset, change)
 		indexes, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*index"))
-		manifests, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*.manifest.deleted"))
-		for _, path := range slices.Concat(indexes, manifests) {
+		for _, path := range append(indexes, filepath.Join(f.dirs[broker], sidecar.Journal.Name)) {
 			f.check(os.Remove(path))
 		}
+		path := filepath.Join(f.dirs[broker], checkpoint.RecoveryPoint)
+		points, err := checkpoint.ReadOffsets(vfs.Default, path)
+		f.check(errors.Join(err, os.WriteFile(path, points.Append(nil), 0o644)))
 	})
 	return restored
 }

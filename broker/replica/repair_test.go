@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,6 +14,7 @@ import (
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -221,14 +221,7 @@ func (w *pair) overwrite(t *testing.T, file string, at int64, data ...byte) {
 func (w *pair) corruptTopicID(t *testing.T) {
 	t.Helper()
 	l, fs := w.replica(t).Log(), w.follower.fs
-	flushed := l.Flush()
-	names, err := fs.List(l.Dir())
-	for _, name := range names {
-		if strings.HasSuffix(name, ".manifest.deleted") {
-			err = fs.Remove(fs.PathJoin(l.Dir(), name))
-		}
-	}
-	if err := errors.Join(flushed, err); err != nil {
+	if err := errors.Join(l.Close(), fs.Remove(fs.PathJoin(l.Dir(), sidecar.Manifest.Name))); err != nil {
 		t.Fatal(err)
 	}
 	w.overwrite(t, fs.PathJoin(l.Dir(), "partition.metadata"), 0, 0xff)

@@ -101,12 +101,12 @@ func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 	return l.append(records, r, o)
 }
 
-// AppendFollower appends batches with the leader's offsets, which may have gaps, and the leader's epochs. If the batches do not continue the log, it
+// AppendFollower appends batches with the leader's offsets and epochs, and records their gaps as legal. If the batches do not continue the log, it
 // fails and writes nothing. flush.messages applies as it does to AppendLeader, because the next fetch tells the leader that this replica has the
 // batches.
 func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	var r appendSummary
-	next := l.LogEnd()
+	next, gapEnd := l.LogEnd(), kafka.Offset(0)
 	for v, err := range batch.All(records) {
 		if err != nil {
 			return Appended{}, wireError(err)
@@ -118,6 +118,9 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 			return Appended{}, fmt.Errorf("append to follower log %s: out-of-order batch at offset %d, expected offset %d or higher", l.options.Partition,
 				v.BaseOffset(), next)
 		}
+		if v.BaseOffset() > next {
+			gapEnd = v.BaseOffset()
+		}
 		if err := l.admitTruncated(v); err != nil {
 			return Appended{}, err
 		}
@@ -127,14 +130,14 @@ func (l *Log) AppendFollower(records []byte, nowMs int64) (Appended, error) {
 	if r.batches == 0 {
 		return Appended{First: next, Last: next - 1, LogStart: l.LogStart(), LogAppendTimeMs: -1, MaxTimestampMs: -1}, nil
 	}
-	a, err := l.appendFollower(records, r, nowMs)
+	a, err := l.appendFollower(records, r, gapEnd, nowMs)
 	if err == nil {
 		err = l.finishAppend()
 	}
 	return a, err
 }
 
-func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appended, error) {
+func (l *Log) appendFollower(records []byte, r appendSummary, gapEnd kafka.Offset, nowMs int64) (Appended, error) {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
@@ -143,6 +146,9 @@ func (l *Log) appendFollower(records []byte, r appendSummary, nowMs int64) (Appe
 	if r.first < l.LogEnd() {
 		return Appended{}, fmt.Errorf("append to follower log %s: batch at offset %d conflicts with a concurrent append (log end offset %d)",
 			l.options.Partition, r.first, l.LogEnd())
+	}
+	if err := l.gaps.explain(gapEnd); err != nil {
+		return Appended{}, l.fail(err)
 	}
 	r.hasProducerID = r.hasProducerID && !planted.Is(planted.ForgetProducers)
 	return l.append(records, r, AppendOptions{Origin: producer.Replication, NowMs: nowMs})

@@ -217,7 +217,8 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 	c.l.appending.Lock()
 	state := c.l.stateOf(s)
 	c.l.appending.Unlock()
-	w := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: state.bytes, End: state.end}, batchscan.Cursor{Position: position, Offset: s.base})
+	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: state.bytes, End: state.end, Dense: true, SparseEnd: c.l.gaps.SparseEnd()}
+	w := batchscan.Walk(file, batchscan.Cursor{Position: position, Offset: s.base})
 	defer w.Release()
 	for paid := position; w.Position < w.Size; {
 		if w.Position >= paid {
@@ -239,7 +240,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 			return nil
 		}
 	}
-	return c.l.checkEnd(s, w.Offset)
+	return c.l.checkEnd(s, w.Offset, state.end)
 }
 
 // groups divides the segments before end into groups that each become one segment. No group exceeds the size limits of a segment
@@ -379,7 +380,8 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
 		replaced = group[1:]
 	}
-	if err := errors.Join(l.list.remove(replaced, true), l.derived.unrecord(group)); err != nil {
+	l.dir.unlist(replaced...)
+	if err := l.derived.unrecord(group); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}
@@ -422,8 +424,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	return paths, nil
 }
 
-// beginPurge durably records a purge and the end of the compaction before the swap can take effect. It stores the state even without a purge,
-// because a log that has none is taken to have purged everything that it has compacted. l.flushing must be held.
+// beginPurge durably records a purge, the end of the compaction and the end of its gaps before the swap can take effect. l.flushing must be held.
 func (c *cleaning) beginPurge(end kafka.Offset) error {
 	l := c.l
 	l.appending.Lock()
@@ -443,7 +444,7 @@ func (c *cleaning) beginPurge(end kafka.Offset) error {
 	}
 	s := l.deletions.current()
 	s.Purge, s.Compaction = purge, s.Compaction.Extend(c.end, l.epochs.At(c.end-1))
-	err := l.deletions.set(s)
+	err := errors.Join(l.deletions.store(s), l.gaps.explain(c.r.End))
 	if vfs.SyncFailed(err) {
 		return l.fail(err)
 	}

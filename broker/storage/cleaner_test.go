@@ -17,7 +17,6 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/vfstest"
@@ -447,9 +446,7 @@ func TestCompactionSurvivesACrash(t *testing.T) {
 		}
 		names := storagetest.ListAll(t, image, "/log")
 		if slices.ContainsFunc(names, func(n string) bool {
-			_, isState := parseDeletionsName(n)
-			isState = isState || strings.HasSuffix(n, sidecar.Manifest.Suffix())
-			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted) && !isState
+			return strings.HasSuffix(n, logfile.Cleaned) || strings.HasSuffix(n, logfile.Swap) || strings.HasSuffix(n, logfile.Deleted)
 		}) {
 			t.Fatalf("%s: temporary files remain in %v", disk.At[i], names)
 		}

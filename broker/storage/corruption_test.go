@@ -13,7 +13,6 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/verify"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
@@ -218,7 +217,7 @@ func TestHugeBatch(t *testing.T) {
 			if err := l.Close(); err != nil {
 				t.Fatal(err)
 			}
-			report, err := verify.Partition(mem, "/orders-3")
+			report, err := verifyPartition(mem, "/orders-3")
 			if err != nil || (len(report.Findings) == 0) != (c.code == errcode.None) {
 				t.Errorf("verified %d batches: unexpected findings %v, %v", report.Batches, report.Findings, err)
 			}

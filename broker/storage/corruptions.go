@@ -8,7 +8,6 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -21,7 +20,7 @@ import (
 type Corruptions struct {
 	log *Log
 	// markers has the first offset of each range, so that a restart does not forget it. Log.appending guards it.
-	markers sidecar.Markers
+	markers markers
 	// hidden does not change after the log is opened.
 	hidden []hiddenEpochs
 }
@@ -170,15 +169,15 @@ func (cs *Corruptions) mark(c Corruption) error {
 	if c.From >= c.To {
 		return nil
 	}
-	if err := cs.markers.Add(c.From); err != nil || c.Bytes > 0 {
-		return err
+	if cs.markers.add(c.From); c.Bytes > 0 {
+		return cs.log.dir.save()
 	}
-	return cs.log.dir.Sync()
+	return cs.log.dir.commit()
 }
 
 // dropMarkers durably removes the markers that lie in no range. Log.appending must be held.
 func (cs *Corruptions) dropMarkers() error {
-	return cs.markers.Take(func(at kafka.Offset) bool { _, needed := cs.At(at); return !needed }).Remove()
+	return cs.markers.drop(func(at kafka.Offset) bool { _, needed := cs.At(at); return !needed })
 }
 
 // missingError describes batches that are missing from a file.

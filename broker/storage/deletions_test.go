@@ -31,14 +31,14 @@ func trimmedLog(t *testing.T) *Log {
 	return l
 }
 
-// reopenWith closes a log, calls change with the path of its deletion state, and opens it with the given checkpoint.
+// reopenWith closes a log, calls change with the path of its manifest, and opens it with the given checkpoint.
 func reopenWith(t *testing.T, l *Log, checkpoint kafka.Offset, change func(path string) error) *Log {
 	t.Helper()
 	o := l.options
 	o.Clean, o.LogStart = true, checkpoint
 	err := l.Close()
 	if err == nil && change != nil {
-		err = change(l.dir.At(l.deletions.file.name))
+		err = change(l.dir.At(sidecar.Manifest.Name))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -58,17 +58,6 @@ func wantStart(t *testing.T, l *Log, start, proven kafka.Offset) {
 func TestDeletionStateOverridesTheCheckpoint(t *testing.T) {
 	for _, checkpoint := range []kafka.Offset{0, 2, 90, 9000} {
 		wantStart(t, reopenWith(t, trimmedLog(t), checkpoint, nil), 10, 10)
-	}
-}
-
-func TestEveryChangeToTheDeletionStateIsDetected(t *testing.T) {
-	name := trimmedLog(t).deletions.file.name
-	for bit := range 8 * len(name) {
-		flipped := []byte(name)
-		flipped[bit/8] ^= 1 << (bit % 8)
-		if _, ok := parseDeletionsName(string(flipped)); ok {
-			t.Fatalf("%q is accepted", flipped)
-		}
 	}
 }
 
@@ -212,7 +201,7 @@ func TestStartThatCannotBeLoweredRemains(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			full := false
 			o := testOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-				if full && strings.HasSuffix(op.Path, sidecar.DeletionState.Suffix()) && op.Kind != errorfs.OpRemove {
+				if full && strings.Contains(op.Path, sidecar.Manifest.Name) && op.Kind != errorfs.OpRemove {
 					return syscall.ENOSPC
 				}
 				return nil
@@ -362,16 +351,5 @@ func TestCompactionLeavesNoFilesOfMergedSegments(t *testing.T) {
 		if ok && !strings.HasSuffix(name, logfile.Deleted) && !slices.Contains(names, logfile.Name(base, logfile.Log)) {
 			t.Errorf("%s belongs to no segment", name)
 		}
-	}
-}
-
-func TestDeletionStateOverridesTheStartFile(t *testing.T) {
-	for _, c := range []struct{ start, damaged kafka.Offset }{{0, 25}, {5, 25}, {5, 1}} {
-		x := newTail(t)
-		x.must(x.deletions.AdvanceDurably(c.start))
-		x.stop(true)
-		x.must(x.dir.FS.Rename(x.dir.At(sidecar.StartFile.At(c.start)), x.dir.At(sidecar.StartFile.At(c.damaged))))
-		x.open()
-		x.wantStarts(c.start, 20)
 	}
 }

@@ -167,17 +167,13 @@ func (d *derivedFiles) checkPartitionFiles() error {
 		return err
 	}
 	if rewritten {
-		l.owner.SegmentCreated(l) // The inventory identifies the file.
+		l.owner.SegmentCreated(l) // The journal identifies the file.
 	}
-	if name := l.deletions.file.name; name != "" {
-		err = l.dir.restoreFile(name, nil)
-	} else if s := l.deletions.current(); s.Start > l.FirstSegmentBase() || s.Purge.End > 0 { // Only the checkpoints have the state of an inherited log.
-		err = l.deletions.save(s)
+	damaged, err := l.dir.manifest.Check()
+	if damaged {
+		l.dir.logRebuild(l.dir.At(sidecar.Manifest.Name), errors.New("the file is not what was written"))
 	}
-	if start := l.deletions.savedStart(); start != kafka.NoOffset {
-		err = errors.Join(err, l.dir.restoreFile(sidecar.StartFile.At(start), nil))
-	}
-	return errors.Join(err, l.epochs.restore(l.RecoveryPoint() > 0), l.dir.manifest.Check(), l.list.restore())
+	return errors.Join(err, l.epochs.restore(l.RecoveryPoint() > 0), l.dir.commit())
 }
 
 // checkTopicID rewrites partition.metadata unless it has the log's topic ID.

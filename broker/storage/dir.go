@@ -8,9 +8,11 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
@@ -48,8 +50,15 @@ type partitionDir struct {
 	logger    *slog.Logger
 	rebuilds  *atomic.Int64 // may be nil
 	checkName func() error  // Owner.CheckDirName
-	// manifest has the expected sizes and checksums of the files. Open replaces it before the log is shared.
+	// manifest has the log's state. Open replaces it before the log is shared.
 	manifest *manifest.Manifest
+	announce func(ManifestExpectation) // calls Owner.ManifestCommitted
+
+	// announcing guards the next two fields. announced is the last sequence number that the owner knows of, and obsolete lists the files of an earlier release
+	// that are still needed, because the manifest that replaces them is not durable.
+	announcing sync.Mutex
+	announced  uint64
+	obsolete   []string
 
 	// appendWait and flushWait track the running append and the running calls of CompleteFlush. They are separate because appends to the page cache
 	// continue while an fsync hangs.
@@ -77,8 +86,7 @@ func newPartitionDir(o Options) *partitionDir {
 		d.logger = slog.New(slog.DiscardHandler)
 	}
 	d.Dir = sidecar.Dir{FS: watched.Wrap(o.Files.FS(), o.Disk, &d.appendWait, &d.flushWait), Path: o.Dir}
-	d.manifest = manifest.New(d.FS, d.Path)
-	d.manifest.StartAt(o.NowMs)
+	d.manifest = &manifest.Manifest{File: editlog.New(d.FS, d.At(sidecar.Manifest.Name), o.ManifestID)}
 	return d
 }
 
@@ -165,7 +173,7 @@ func (l *Log) prepare() error {
 		return err
 	}
 	first := l.active().log
-	if _, err := first.Acquire(); err != nil { // This creates the file, which must exist before the inventory lists it.
+	if _, err := first.Acquire(); err != nil { // This creates the file, which must exist before the journal lists it.
 		return err
 	}
 	first.Release()

@@ -26,14 +26,14 @@
 //
 //	Log            The segments, the log end offset, the high watermark and the recovery point    log.go
 //	partitionDir   The directory, its manifest, and the entries that are not durable yet          dir.go
-//	segmentList    The segments that must exist, and the gap of an incomplete log                 segmentlist.go
 //	LeaderEpochs   The leader epoch cache and its checkpoint                                      epochs.go
 //	Producers      The producer state and the last stable offset                                  producers.go
 //	snapshotFiles  The producer snapshots                                                         snapshot_files.go
 //	Deletions      The log start offset, and the proofs of deletions and purges                   start.go
 //	Tiering        Which segments are in remote storage, and which may be deleted locally         tiering.go
 //	Corruptions    The corrupt ranges                                                             corruptions.go
-//	derivedFiles   The recorded sizes and checksums, and the rebuilds of indexes                  manifest.go
+//	Gaps           The offset up to which gaps are legal                                          gaps.go
+//	derivedFiles   The recorded sizes and checksums, and the rebuilds of indexes                  checksums.go
 //	loader         What is needed only while the log is opened                                    open.go
 //	Owner          Background work, checkpoints and cluster metadata; in a broker, logdirs        owner.go
 //
@@ -43,6 +43,9 @@
 // The decisions are in pure packages: recovery for a log that is being opened, tier for its state with respect to tiered storage, and broker/deletion for
 // retention and proofs.
 //
-// The packages under internal implement the open file cache (filecache), the three indexes (index), the reading of batches from a segment file
-// (batchscan), the file names (logfile) and the selection of the records that survive compaction (compaction).
+// Whatever these types store is an entry of the log's manifest (manifest.go).
+//
+// The packages under internal implement the manifest (manifest, editlog), the conversion of other programs' logs (importer), the open file cache
+// (filecache), the three indexes (index), the reading of batches from a segment file (batchscan), the file names (logfile) and the selection of the records
+// that survive compaction (compaction).
 package storage

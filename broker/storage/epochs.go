@@ -136,8 +136,8 @@ func (e *LeaderEpochs) truncateEnd(end kafka.Offset) {
 	e.dirty = e.starts.TruncateEnd(end) || e.dirty
 }
 
-// clear removes all epochs. A tiered log must do so durably, because after a crash the old epochs would make it claim the offsets below its new segment
-// (see package recovery). Removing the file works on a full disk too.
+// clear removes all epochs. A tiered log must do so durably, because after a crash the old epochs would not fit its new log start
+// offset. Removing the file works on a full disk too.
 func (e *LeaderEpochs) clear(durably bool) error {
 	e.mu.Lock()
 	e.dirty = e.starts.Len() > 0 || e.dirty
@@ -153,7 +153,7 @@ func (e *LeaderEpochs) clear(durably bool) error {
 
 // load reads the file of a log that is being opened. A corrupt file leaves the cache empty and the sum unknown.
 func (e *LeaderEpochs) load() error {
-	stored, err := checkpoint.LoadEpochs(e.dir.FS, e.dir.Path, e.dir.manifest)
+	stored, err := checkpoint.LoadEpochs(e.dir.FS, e.dir.Path, e.dir.manifest.File)
 	switch {
 	case errors.Is(err, checkpoint.ErrCorrupt):
 		e.dir.logger.Warn("ignoring a corrupt leader epoch checkpoint", "partition", e.dir.partition.String(), "error", err)
@@ -186,7 +186,7 @@ func (e *LeaderEpochs) takeChanges(end kafka.Offset) *checkpoint.Epochs {
 
 // write durably replaces the file. Log.flushing must be held.
 func (e *LeaderEpochs) write(epochs *checkpoint.Epochs) error {
-	return checkpoint.Write(e.dir.FS, e.dir.At(checkpoint.EpochsFile), epochs.Append(nil), e.dir.manifest)
+	return checkpoint.Write(e.dir.FS, e.dir.At(checkpoint.EpochsFile), epochs.Append(nil), e.dir.manifest.File)
 }
 
 // replace durably replaces the file and the cache. Log.flushing must be held.
@@ -203,7 +203,7 @@ func (e *LeaderEpochs) replace(epochs *checkpoint.Epochs) error {
 // restore rewrites the file if it is not what was last written, or has no checksum yet. flushed is false if the log's recovery point is 0. Log.flushing and
 // Log.appending must be held.
 func (e *LeaderEpochs) restore(flushed bool) error {
-	m := e.dir.manifest
+	m := e.dir.manifest.File
 	stored, err := checkpoint.LoadEpochs(e.dir.FS, e.dir.Path, m)
 	if err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
 		return err
@@ -214,7 +214,7 @@ func (e *LeaderEpochs) restore(flushed bool) error {
 	switch {
 	case err != nil || written != 0 && sumOf(stored) != written:
 		e.dir.logRebuild(e.dir.At(checkpoint.EpochsFile), err)
-	case written != 0 && (stored.Len() == 0 || m.Revision(checkpoint.EpochsFile) > 0), written == 0 && !flushed:
+	case written != 0 && (stored.Len() == 0 || checkpoint.Revision(m, checkpoint.EpochsFile) > 0), written == 0 && !flushed:
 		return nil
 	}
 	epochs := e.before(kafka.Offset(e.logEnd.Load()))

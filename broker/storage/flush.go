@@ -3,33 +3,26 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/internal/vfs"
 )
 
 // Flush makes all appended records durable and advances the recovery point to the log end offset at the time of the call. Appends and reads can run
-// concurrently. Flush also makes the manifest and the segment list durable.
+// concurrently. Flush also makes the manifest durable.
 func (l *Log) Flush() error {
 	l.flushing.Lock()
-	err := l.flush()
-	l.flushing.Unlock() // An acknowledgment must not wait for the segment list.
+	err := l.flushRecords()
+	l.flushing.Unlock() // An acknowledgment must not wait for the manifest.
 	if err != nil {
 		return err
 	}
-	return l.failFlush(l.list.flush(l.check))
-}
-
-// flush makes the records and the manifest durable. l.flushing must be held.
-func (l *Log) flush() error {
-	if err := l.flushRecords(); err != nil {
-		return err
-	}
-	return l.failFlush(l.derived.syncManifest())
+	return l.failFlush(unlessExhausted(l.dir.commit()))
 }
 
 // failFlush takes the log offline unless err is nil.
@@ -53,7 +46,7 @@ func (l *Log) flushRecords() error {
 		err = l.options.WAL.Err() // Linux reports a write error only once, possibly to the write-ahead log's fsync of the same segment.
 	}
 	if err == nil {
-		err = errors.Join(l.truncation.remove(), w.rollMarkers.Remove(), l.derived.updateManifest())
+		err = errors.Join(l.dir.dropTruncationMarker(), l.derived.noteFlush(w))
 	}
 	if err != nil {
 		return l.failFlush(err)
@@ -76,7 +69,7 @@ type pendingWork struct {
 	names     bool
 	epochs    *checkpoint.Epochs // nil if the leader epoch checkpoint is up to date
 	// rollMarkers become unnecessary once the segments are durable.
-	rollMarkers sidecar.Markers
+	rollMarkers []kafka.Offset
 }
 
 // pending collects everything that is not yet durable, and writes the buffered index entries.
@@ -105,7 +98,7 @@ func (l *Log) pending() (pendingWork, error) {
 		}
 	}
 	w.epochs = l.epochs.takeChanges(w.end)
-	w.rollMarkers = l.rollMarkers.Take(func(kafka.Offset) bool { return true })
+	w.rollMarkers = slices.Clone(l.rollMarkers.offsets)
 	l.dir.newFiles, l.dir.newDir, l.rolled, l.unflushed = false, false, false, 0
 	return w, nil
 }
@@ -170,6 +163,7 @@ func (l *Log) Close() error {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	l.closed.Store(true)
+	l.dir.manifest.Close()
 	for _, s := range *l.segments.Load() {
 		err = errors.Join(err, s.invalidate())
 	}
@@ -178,6 +172,9 @@ func (l *Log) Close() error {
 
 // finish brings the files into the state that a clean shutdown guarantees.
 func (l *Log) finish() error {
+	if vfs.Exhausted(l.Err()) && !l.closed.Load() { // The log is about to be reopened, and the edits that the full disk has held back are still true.
+		return unlessExhausted(l.dir.commit())
+	}
 	if l.check() != nil {
 		return nil // Leave the files to recovery.
 	}
@@ -187,13 +184,12 @@ func (l *Log) finish() error {
 	if err != nil {
 		return l.fail(fmt.Errorf("close log %s: %w", l.options.Partition, err))
 	}
-	if none {
-		return nil
+	if !none {
+		if err := l.flushRecords(); err != nil {
+			return err
+		}
 	}
-	if err := l.flush(); err != nil {
-		return err
-	}
-	return l.failFlush(l.list.flush(l.check))
+	return l.failFlush(unlessExhausted(l.dir.commit()))
 }
 
 // complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.
@@ -239,7 +235,7 @@ func (l *Log) writeRest() error {
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
 		return l.epochs.write(w.epochs)
 	}
-	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), l.dir.manifest.Revision(checkpoint.EpochsFile)+1))
+	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), checkpoint.Revision(l.dir.manifest.File, checkpoint.EpochsFile)+1))
 }
 
 // errRemoved is the reason why a removed log is offline.
@@ -249,6 +245,7 @@ var errRemoved = errors.New("partition was removed from the log directory")
 // directory may be renamed afterwards.
 func (l *Log) Abandon() error {
 	l.Fail(errRemoved) // Prevent Close from writing.
+	l.dir.manifest.Close()
 	l.appending.Lock()
 	err := l.dir.releaseWAL() // The segments are still open, so the kernel has not forgotten a write error.
 	l.appending.Unlock()

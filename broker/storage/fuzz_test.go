@@ -7,7 +7,6 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/verify"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
@@ -160,7 +159,7 @@ func FuzzOffsetIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.inde
 
 func FuzzTimeIndex(f *testing.F) { fuzzIndexFile(f, "00000000000000000000.timeindex") }
 
-// FuzzVerify checks that verify.Partition never returns an error because of the content of the files.
+// FuzzVerify checks that verifyPartition never returns an error because of the content of the files.
 func FuzzVerify(f *testing.F) {
 	files := seedLog(f)
 	f.Add(files["00000000000000000000.log"], files["00000000000000000000.index"], files["00000000000000000000.timeindex"])
@@ -168,7 +167,7 @@ func FuzzVerify(f *testing.F) {
 		o := fuzzDir(t, map[string][]byte{
 			"00000000000000000000.log": log, "00000000000000000000.index": index, "00000000000000000000.timeindex": times,
 		})
-		if _, err := verify.Partition(o.Files.FS(), o.Dir); err != nil {
+		if _, err := verifyPartition(o.Files.FS(), o.Dir); err != nil {
 			t.Fatal(err)
 		}
 	})

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -109,7 +110,7 @@ func compareFiles(t *testing.T, apache, ours, suffix string) {
 
 func noFindings(t *testing.T, dir string) {
 	t.Helper()
-	report, err := verify.Partition(vfs.Default, dir)
+	report, err := verifyPartition(vfs.Default, dir)
 	if err != nil || len(report.Findings) > 0 || report.Batches == 0 {
 		t.Fatalf("verify %s: %+v, %v", dir, report, err)
 	}
@@ -185,7 +186,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 		change     func([]byte) []byte
 		clean      bool
 		repaired   bool   // all batches are served; otherwise an error reports the location
-		findings   string // substring of the findings of verify.Partition before the log is opened
+		findings   string // substring of the findings of verifyPartition before the log is opened
 	}{
 		{"missing index", "00000000000000000000.index", nil, true, true, "missing"},
 		{"missing index of the active segment", "*1.index", nil, true, true, "missing"},
@@ -231,7 +232,7 @@ func TestCorruptionIsNeverServed(t *testing.T) {
 				t.Fatal(err)
 			}
 			name := corruptFile(t, o.Dir, tc.file, tc.change)
-			if report, err := verify.Partition(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
+			if report, err := verifyPartition(vfs.Default, o.Dir); err != nil || tc.findings != "" && !mentions(report, filepath.Base(name), tc.findings) {
 				t.Errorf("verify of %s found %v, want %q: %v", name, report.Findings, tc.findings, err)
 			}
 			o.Files, o.Clean = NewFiles(vfs.Default, 4), tc.clean
@@ -327,4 +328,13 @@ func serve(t *testing.T, o Options, want []byte, repaired bool) {
 	if _, err := l.AppendLeader(storagetest.Records(1, 10, testNow), 1, AppendOptions{NowMs: testNow}); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// verifyPartition verifies a partition directory as after a clean shutdown.
+func verifyPartition(fsys vfs.FS, dir string) (verify.Report, error) {
+	logDir, err := verify.OpenLogDir(fsys, fsys.PathDir(dir))
+	if err != nil {
+		return verify.Report{}, err
+	}
+	return logDir.Partition(dir, math.MaxInt64)
 }

@@ -48,7 +48,7 @@ func (l *Log) noteAppend(s *segment, records []byte, r appendSummary, flushMessa
 	var added bool
 	covered := d.continued && d.end == start || d.truncations == 0 && s.base < start && l.RecoveryPoint() == start
 	// While a truncation marker exists, the segment on disk may still have the removed batches after the position of this append.
-	if l.options.WAL != nil && flushMessages == 1 && covered && !l.truncation.exists() {
+	if l.options.WAL != nil && flushMessages == 1 && covered && !l.dir.manifest.HasTruncated() {
 		commit, added = l.options.WAL.Add(&wal.Entry{Log: l.dir.name, TopicID: l.TopicID(), Segment: s.base, Position: s.size.Load(), Data: records})
 	}
 	if d.end, d.continued = r.last+1, true; added {

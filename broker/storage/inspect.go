@@ -76,8 +76,12 @@ func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruptio
 		defer s.log.Release()
 	}
 	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end, Indexed: s.indexed}
+	sparseEnd := batchscan.NoEnd
 	if cs.log.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
 		file.Epochs = &cs.log.epochs
+	}
+	if cs.log.gaps.known.Load() {
+		sparseEnd = cs.log.gaps.SparseEnd()
 	}
 	if e.start == nil {
 		e.start = new(s.boundaryBefore(file, e.from))
@@ -91,7 +95,7 @@ func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruptio
 		}})
 	}
 	checkGap := func(from batchscan.Cursor, to kafka.Offset, missing []kafka.Offset) {
-		if slices.ContainsFunc(missing, func(at kafka.Offset) bool { return from.Offset <= at && at < to }) {
+		if to > max(from.Offset, sparseEnd) || slices.ContainsFunc(missing, func(at kafka.Offset) bool { return from.Offset <= at && at < to }) {
 			add(from, batchscan.Cursor{Position: from.Position, Offset: to}, missingError(file.Path, from, to))
 		}
 	}

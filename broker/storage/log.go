@@ -10,9 +10,10 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -39,7 +40,12 @@ type Options struct {
 	Files     *Files
 	Config    LogConfig
 
-	// LogStart and RecoveryPoint come from the log directory's checkpoints. They are 0 if the partition has no entry there.
+	// Manifest is what the log directory's journal expects of the log's manifest. ManifestID is a random ID for a manifest that has to be started.
+	Manifest   ManifestExpectation
+	ManifestID editlog.ID
+
+	// LogStart and RecoveryPoint come from the log directory's checkpoints. They are 0 if the partition has no entry there. LogStart, HasLogStart and Cleaned
+	// apply only to a log without an authoritative manifest.
 	LogStart, RecoveryPoint kafka.Offset
 	// HasLogStart is true if LogStart is 0 because the checkpoint specifies that value, as it does for a tiered log.
 	HasLogStart bool
@@ -55,7 +61,7 @@ type Options struct {
 	// Both serve only to detect a loss or corruption.
 	HighWatermark kafka.Offset
 	HadSegments   bool
-	// DetectLoss makes the log maintain a segment list, and report its losses to Owner.Lost.
+	// DetectLoss makes the log report its losses to Owner.Lost.
 	DetectLoss bool
 
 	// ProducerExpirationMs is producer.id.expiration.ms.
@@ -96,13 +102,13 @@ type Log struct {
 	topicConfirmed atomic.Bool
 
 	dir         *partitionDir
-	list        segmentList
 	epochs      LeaderEpochs
 	producers   Producers
 	snapshots   snapshotFiles
 	deletions   Deletions
 	tiering     Tiering
 	corruptions Corruptions
+	gaps        Gaps
 	derived     derivedFiles
 
 	// loss and restoredNs do not change after the log is opened. restoredNs is the inode change time of the last segment
@@ -120,8 +126,8 @@ type Log struct {
 	appending sync.Mutex
 	unflushed int64 // number of records since a Flush was last started or due
 	rolled    bool  // a segment was sealed since the last Flush
-	// rollMarkers holds the roll markers that no Flush has taken over.
-	rollMarkers sidecar.Markers
+	// rollMarkers holds the ends of the rolled segments that are not flushed yet.
+	rollMarkers markers
 	// truncating is true while the active segment has batches beyond the log end offset.
 	truncating bool
 	// markerCheckedIn is the leader epoch for which markMirrored has run.
@@ -131,7 +137,6 @@ type Log struct {
 	flushing      sync.Mutex
 	recoveryPoint atomic.Int64
 	due           dueFlush
-	truncation    truncationMarker
 }
 
 // newLog returns a log without segments.
@@ -141,11 +146,16 @@ func newLog(o Options) *Log {
 	if l.owner == nil {
 		l.owner = Standalone{}
 	}
-	l.list.dir, l.snapshots.dir, l.truncation.dir = dir, dir, dir
+	l.snapshots.dir = dir
+	l.gaps.log = l
+	dir.announce = func(x ManifestExpectation) {
+		if l.check() == nil { // Otherwise, the directory may belong to another log by now.
+			l.owner.ManifestCommitted(x)
+		}
+	}
 	l.producers.log, l.deletions.log, l.tiering.log, l.corruptions.log, l.derived.log = l, l, l, l, l
 	l.epochs = LeaderEpochs{dir: dir, logEnd: &l.end, starts: new(checkpoint.Epochs)}
-	l.rollMarkers, l.corruptions.markers = dir.Markers(sidecar.RollMarker, nil), dir.Markers(sidecar.CorruptionMarker, nil)
-	l.deletions.startFile.Store(int64(kafka.NoOffset))
+	l.rollMarkers, l.corruptions.markers = dir.markers(manifest.Rolled), dir.markers(manifest.Corrupt)
 	l.deletions.state.Store(new(deletion.State))
 	l.due.from.Store(noneDue)
 	l.storeConfig(o.Config)

@@ -14,7 +14,13 @@ import (
 )
 
 // asApacheKafka removes the files that Apache Kafka does not write.
-func (x *tiered) asApacheKafka() { x.remove(logfile.Deleted, sidecar.ProducerHistory.Suffix()) }
+func (x *tiered) asApacheKafka() { x.remove(sidecar.Manifest.Name, sidecar.ProducerHistory.Suffix()) }
+
+// loseManifest removes a manifest that the journal expects.
+func (x *tiered) loseManifest() {
+	x.o.Manifest, x.o.HadSegments = x.dir.manifest.Expectation(), true
+	x.remove(sidecar.Manifest.Name)
+}
 
 func (x *tiered) useOldImage(c LogConfig) {
 	x.o.Config, ownerOf(&x.o).confirms = c, func() bool { return false }
@@ -28,7 +34,8 @@ func TestReopeningRetainsLogStart(t *testing.T) {
 	for name, change := range map[string]func(*tiered){
 		"no checkpoints":           func(x *tiered) { x.o.RecoveryPoint = 0 },
 		"stale checkpoint":         func(x *tiered) { x.o.LogStart = 20 },
-		"start file lost":          func(x *tiered) { x.remove(sidecar.StartFile.Suffix()); x.o.HasLogStart = true },
+		"manifest lost":            func(x *tiered) { x.loseManifest(); x.o.HasLogStart = true },
+		"manifest and entry lost":  (*tiered).loseManifest,
 		"image before tiering":     func(x *tiered) { x.useOldImage(onTieringBroker("retention.ms", "0")) },
 		"image of a compacted log": func(x *tiered) { x.useOldImage(onTieringBroker("cleanup.policy", "compact")) },
 		"image after disabling":    func(x *tiered) { x.useOldImage(disabledConfig()) },
@@ -53,7 +60,7 @@ func TestReopeningRetainsLogStart(t *testing.T) {
 	}
 }
 
-// TestAmbiguousCheckpoint opens a log without a start file whose checkpoint is below its first segment. Only the metadata can tell whether Apache Kafka
+// TestAmbiguousCheckpoint opens a log without a manifest whose checkpoint is below its first segment. Only the metadata can tell whether Apache Kafka
 // tiered the log or whether ordinary retention overtook the checkpoint.
 func TestAmbiguousCheckpoint(t *testing.T) {
 	for name, isTiered := range map[string]bool{"tiered": true, "not tiered": false} {

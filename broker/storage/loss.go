@@ -41,26 +41,22 @@ func (l *Log) RestoredNs() int64 { return l.restoredNs }
 
 // Gap returns the offset from which the log is incomplete although it has later records, and whether there is one.
 // The gap is durable. It remains until AcceptGap is called or the log is replaced.
-func (l *Log) Gap() (kafka.Offset, bool) {
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	return l.list.gap, l.list.hasGap
-}
+func (l *Log) Gap() (kafka.Offset, bool) { return l.dir.manifest.Incomplete() }
 
 // MarkGap durably records that the records from an offset on do not continue the partition's history.
 func (l *Log) MarkGap(at kafka.Offset) error {
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	l.list.lowerGap(at)
-	return l.list.replace()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	l.dir.manifest.MarkIncomplete(at)
+	return l.dir.commit()
 }
 
 // AcceptGap durably makes the records that remain the partition's history. A replica calls it when it becomes leader.
 func (l *Log) AcceptGap() error {
-	l.list.mu.Lock()
-	defer l.list.mu.Unlock()
-	l.list.gap, l.list.hasGap = 0, false
-	return l.list.replace()
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	l.dir.manifest.MarkComplete()
+	return l.dir.commit()
 }
 
 // IntactEnd returns the end of the log's intact prefix and the latest leader epochs that start in that prefix. Elections

@@ -2,32 +2,19 @@ package storage
 
 import (
 	"slices"
-	"sync"
 
-	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
-// A log records the sizes of its segments and the checksums of its derived files in a manifest (docs/internals/formats/checksums.md). Open takes the
-// checksums over without reading the files. The manifest is saved by the flush that follows a change, and by Close.
+// A log's state is in its manifest (docs/internals/formats/manifest.md). An edit stays in memory until save, and is durable after commit. Two rules keep the
+// manifest true after a crash: a file is durable before an edit adds it, and an edit that removes it is durable before the file changes.
 
-// derivedFiles records, verifies and rebuilds the files that can be derived from the batches or from memory, such as the indexes.
-type derivedFiles struct {
-	log *Log
-	// inherited is true if Open found no manifest, as after Apache Kafka or an earlier release.
-	inherited bool
-	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
-	saved *[]*segment
-	// unsynced is true if the recorded size of a sealed segment may not be durable. Log.flushing guards it.
-	unsynced bool
-	// rebuilding serializes the rebuilds that run without Log.appending, and is acquired before it.
-	rebuilding sync.Mutex
-}
+// ManifestExpectation is what the journal of a log directory knows about the manifest of a log.
+type ManifestExpectation = manifest.Expectation
 
-// unlessExhausted ignores a full disk, for a write that CheckDerived repeats.
+// unlessExhausted ignores a full disk, for a write that a later flush or CheckDerived repeats.
 func unlessExhausted(err error) error {
 	if vfs.Exhausted(err) {
 		return nil
@@ -35,103 +22,112 @@ func unlessExhausted(err error) error {
 	return err
 }
 
-// saveManifest records the sealed segments that are durable, and the active segment if the log is closed. It does no fsync. Log.flushing and Log.appending
-// must be held.
-func (d *derivedFiles) saveManifest(closed bool) error {
-	l := d.log
-	m, list := l.dir.manifest, l.segments.Load()
-	if l.fresh() {
+// save writes the edits without an fsync. If the disk is full, it leaves them to the next call.
+func (d *partitionDir) save() error { return unlessExhausted(d.manifest.Save()) }
+
+// commit makes the edits durable, and tells the owner. If it fails, a later call may still make them durable.
+func (d *partitionDir) commit() error {
+	err := d.manifest.Sync()
+	if vfs.NoSpace(err) && vfs.Exhausted(err) && d.disk != nil { // The manifest has used up its zeros, or the file system copies on write.
+		d.disk.Refresh()
+		err = d.manifest.Sync()
+	}
+	if err != nil {
+		return err
+	}
+	d.announcing.Lock()
+	defer d.announcing.Unlock()
+	if origin, _ := d.manifest.Origin(); origin != manifest.Own || d.manifest.Durable().Sequence == d.announced {
 		return nil
 	}
-	if d.saved == list && !closed {
-		return m.Save()
-	}
-	d.saved = list
-	for i, s := range *list {
-		sealed := i < len(*list)-1
-		if sealed && s.synced.Load() < s.size.Load() && (*list)[i+1].base > l.RecoveryPoint() {
-			d.saved = nil
-		} else if sealed || closed {
-			d.unsynced = d.unsynced || sealed && (s.recorded == nil || !s.recorded.Sealed)
-			s.record(m, sealed)
+	for ; len(d.obsolete) > 0; d.obsolete = d.obsolete[1:] {
+		if err := d.Remove(d.obsolete[0]); err != nil {
+			return err
 		}
 	}
-	if closed {
-		m.SetClosed(manifest.Closed{End: l.LogEnd(), HighWatermark: l.HighWatermark(), HasSnapshot: len(l.snapshots.offsets) > 0 || l.producers.needsSnapshot()})
-	}
-	if !l.TopicID().IsZero() {
-		m.SetTopicID(l.TopicID())
-	}
-	return m.Save()
+	x := d.manifest.Expectation()
+	d.announced = x.Sequence
+	d.announce(x)
+	return nil
 }
 
-// record updates the segment's entry in the manifest. A corrupt segment retains its sealed size until the repair.
-func (s *segment) record(m *manifest.Manifest, sealed bool) {
-	e := manifest.Segment{Sealed: sealed, Size: s.size.Load(), Offsets: s.offsets.Sum(), Times: s.times.Sum(), Largest: s.largest, Aborted: s.aborted.Sum()}
-	e.Inherited = s.aborted.Inherited.Load()
-	if s.unread != nil || e.Offsets == index.NoSum || e.Times == index.NoSum {
-		e.Offsets, e.Times, e.Largest = index.NoSum, index.NoSum, index.NoTime
+// commitRemovals is like commit, for edits that only remove entries. Those need no disk space while the manifest has no file.
+func (d *partitionDir) commitRemovals() error {
+	if d.manifest.Last().Sequence == 0 {
+		return unlessExhausted(d.commit())
 	}
-	if s.recorded != nil && s.recorded.Sealed {
-		e.Size = s.recorded.Size
-	}
-	if s.recorded == nil || *s.recorded != e {
-		s.recorded = new(e)
-		m.SetSegment(s.base, e)
-	}
+	return d.commit()
 }
 
-// updateManifest is like saveManifest for a caller that holds only Log.flushing.
-func (d *derivedFiles) updateManifest() error {
-	d.log.appending.Lock()
-	defer d.log.appending.Unlock()
-	if d.log.check() != nil { // The directory may already belong to another log.
-		return nil
-	}
-	return d.saveManifest(false)
-}
-
-// syncManifest makes the sizes of sealed segments durable, because a size cannot be rebuilt. Log.flushing must be held.
-func (d *derivedFiles) syncManifest() error {
-	if !d.unsynced && !d.log.dir.manifest.Incomplete() || d.log.check() != nil {
-		return nil
-	}
-	err := d.log.dir.manifest.Sync()
-	d.unsynced = err != nil
-	return unlessExhausted(err)
-}
-
-// unrecord durably removes segments from the manifest. It must return before their files are truncated or replaced. Log.flushing must be held until then.
-func (d *derivedFiles) unrecord(segments []*segment) error {
-	m := d.log.dir.manifest
+// unlist removes segments and their checksums from the manifest. The edits must be durable before the files are removed, truncated or replaced.
+func (d *partitionDir) unlist(segments ...*segment) {
 	for _, s := range segments {
-		s.recorded = nil
-		m.Delete(logfile.Name(s.base, logfile.Log))
+		d.manifest.Remove(manifest.Listed, s.base)
 	}
-	m.DeleteClosed()
-	return m.Rewrite()
+	for _, s := range segments {
+		d.manifest.DeleteSegment(s.base)
+	}
 }
 
-// unrecordFrom calls unrecord if a truncation to an offset may remove recorded bytes. Most truncations remove only recent appends.
-func (d *derivedFiles) unrecordFrom(to kafka.Offset) error {
-	all := *d.log.segments.Load()
-	affected := all[max(floor(all, to), 0):]
-	if !slices.ContainsFunc(affected, func(s *segment) bool {
-		if s.recorded == nil || s.recorded.Sealed {
-			return s.recorded != nil
+// markers is a set of offsets in the manifest, with a copy that is cheap to search. It is not safe for concurrent use.
+type markers struct {
+	dir     *partitionDir
+	set     manifest.Set
+	offsets []kafka.Offset
+}
+
+func (d *partitionDir) markers(set manifest.Set) markers { return markers{d, set, d.manifest.All(set)} }
+
+// any reports whether there is a marker in the range [from, to).
+func (m *markers) any(from, to kafka.Offset) bool {
+	return slices.ContainsFunc(m.offsets, func(at kafka.Offset) bool { return from <= at && at < to })
+}
+
+// add adds a marker unless it exists. It is durable after the next commit.
+func (m *markers) add(at kafka.Offset) {
+	if !slices.Contains(m.offsets, at) {
+		m.dir.manifest.Add(m.set, at)
+		m.offsets = append(m.offsets, at)
+	}
+}
+
+// remove removes the selected markers, and reports whether there were any. The removal is durable after the next commit.
+func (m *markers) remove(selects func(kafka.Offset) bool) bool {
+	before := len(m.offsets)
+	m.offsets = slices.DeleteFunc(m.offsets, func(at kafka.Offset) bool {
+		selected := selects(at)
+		if selected {
+			m.dir.manifest.Remove(m.set, at)
 		}
-		h, found, err := s.find(max(to, s.base))
-		return err != nil || !found || h.Position < s.recorded.Size
-	}) {
+		return selected
+	})
+	return len(m.offsets) < before
+}
+
+// drop is like remove, but durable. A marker is evidence that records are missing, so one that a full disk leaves behind can only cause a needless repair.
+func (m *markers) drop(selects func(kafka.Offset) bool) error {
+	if !m.remove(selects) {
 		return nil
 	}
-	return d.unrecord(affected)
+	return unlessExhausted(m.dir.commit())
 }
 
-// ClosedHighWatermark returns the high watermark at the clean shutdown of a log that was just opened, or NoOffset if it is unknown.
-func (l *Log) ClosedHighWatermark() kafka.Offset {
-	if closed, ok := l.dir.manifest.Closed(l.LogEnd()); ok && l.options.Clean {
-		return closed.HighWatermark
+// markMirrored records that a log with records may have the producer IDs of another cluster, when it enters a leader epoch. A topic becomes a mirror topic only
+// with a new epoch. If the metadata is lost, this is the only sign that the topic needs a producer reset when it is adopted. The entry is durable after the
+// next Flush. l.appending must be held.
+func (l *Log) markMirrored(epoch kafka.LeaderEpoch) error {
+	if epoch == l.markerCheckedIn {
+		return nil
 	}
-	return kafka.NoOffset
+	if l.owner.EverMirrored() && !l.dir.manifest.Mirrored() {
+		if err := l.recordTopicID(); err != nil {
+			return err
+		}
+		l.dir.manifest.MarkMirrored()
+		if err := l.dir.save(); err != nil {
+			return err
+		}
+	}
+	l.markerCheckedIn = epoch
+	return nil
 }

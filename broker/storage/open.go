@@ -5,10 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/recovery"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
@@ -22,9 +21,11 @@ func Open(o Options) (*Log, error) {
 		l.load,
 		l.adoptDeletions,
 		l.storeLateEpochStart,
+		l.adoptGaps,
 		l.verify,
 		l.restoreCorruptions,
 		l.reconcileManifest,
+		l.ownManifest,
 		l.fenceCorruption,
 		l.flushTruncation,
 		l.flushRecovered,
@@ -42,6 +43,7 @@ func Open(o Options) (*Log, error) {
 func NewEmpty(o Options) *Log {
 	l := &loader{Log: newLog(o)}
 	l.dir.uncreated, l.deletions.adopted = true, true
+	l.gaps.known.Store(true)
 	l.initOffsets(l.initEmptyAt(o.LogStart))
 	return l.Log
 }
@@ -52,25 +54,27 @@ type loader struct {
 	*Log
 	// names lists the files of the directory.
 	names []string
-	plan  recovery.Plan
+	// origin is the origin with which the manifest was found.
+	origin manifest.Origin
+	// tiered tells whether the log may be tiered, and remotePrefix is true if it then starts before its first segment.
+	tiered       manifest.Tiering
+	remotePrefix bool
 	// unverifiedEpochs holds the checkpointed epochs past the recovery point during recover.
 	unverifiedEpochs []kafka.EpochStart
 	// confirmedEpochs holds the checkpointed epochs, unless they may have been derived from a corrupt log.
 	confirmedEpochs []kafka.EpochStart
 }
 
-// load reads the small files, applies the plan that follows from them, and then finds the end of the log.
+// load reads the small files, finds the start and the missing segments, and then finds the end of the log.
 func (l *loader) load() error {
 	all, err := l.readFiles()
 	if err != nil {
 		return err
 	}
-	evidence := l.evidence(all)
-	l.plan = recovery.Decide(evidence)
-	if all, err = l.applyPlan(all); err != nil {
+	if all, err = l.applyManifest(all); err != nil {
 		return err
 	}
-	lacksEpochs := l.plan.RemotePrefix && evidence.EpochsLost
+	lacksEpochs := l.remotePrefix && l.epochsLost()
 	if l.epochs.sum == 0 || l.epochs.starts.Len() == 0 && l.hasFlushedRecords(all) {
 		damaged, err := l.rebuildEpochs(all)
 		if err != nil {
@@ -91,15 +95,17 @@ func (l *loader) load() error {
 	}
 	// Such a replica cannot compare its log with others, locate its remote records or tell their open transactions, so it must be replaced if another
 	// one is intact.
-	if o.DetectLoss && (lacksEpochs || l.plan.LacksRemoteProducers(l.snapshots.offsets, trusted)) {
-		l.list.lowerGap(o.LogStart)
-		l.list.dirty = true
+	lacksProducers := l.remotePrefix && l.tiered == manifest.Tiered && (len(l.snapshots.offsets) == 0 || l.snapshots.offsets[0] > trusted)
+	if o.DetectLoss && (lacksEpochs || lacksProducers) {
+		l.dir.manifest.MarkIncomplete(o.LogStart)
 	}
 	if o.LogStart > end { // All records that remain have been deleted. verify still compares the log with its other checkpoints.
-		if !o.DetectLoss && !l.deletions.storesStart(o.LogStart) {
+		stored, ok := l.dir.manifest.Deletions()
+		if !o.DetectLoss && (!ok || stored.Start != o.LogStart) {
 			return fmt.Errorf("the checkpointed log start offset %d is beyond the log end offset %d", o.LogStart, end)
 		}
-		l.reportLoss(l.plan.LossBeforeStart(end, l.deletions.file.state.Proven()))
+		l.reportLoss(recovery.LossBeforeStart(o.LogStart, end, stored.Proven()))
+		l.deletions.setStart(o.LogStart) // The restart stores the state, which must keep its proofs.
 		if end, err = o.LogStart, l.startAt(o.LogStart); err != nil {
 			return err
 		}
@@ -113,45 +119,32 @@ func (l *loader) readFiles() (all []*segment, err error) {
 	if l.names, err = l.completeInterruptedOps(); err != nil {
 		return nil, err
 	}
-	l.corruptions.markers, l.rollMarkers = l.dir.Markers(sidecar.CorruptionMarker, l.names), l.dir.Markers(sidecar.RollMarker, l.names)
+	l.corruptions.markers, l.rollMarkers = l.dir.markers(manifest.Corrupt), l.dir.markers(manifest.Rolled)
 	l.snapshots.offsets = logfile.Offsets(l.names, logfile.Snapshot)
-	for _, read := range []func([]string) error{l.loadManifest, l.deletions.load, l.deletions.findStartFile, l.truncation.load} {
-		if err := read(l.names); err != nil {
-			return nil, err
-		}
-	}
+	l.deletions.load()
 	if err := l.epochs.load(); err != nil {
 		return nil, err
 	}
-	if l.corruptions.markers.Len() == 0 {
+	if len(l.corruptions.markers.offsets) == 0 {
 		l.confirmedEpochs = l.epochs.starts.All()
 	}
 	return l.openSegments()
 }
 
-// evidence collects the input of recovery.Decide.
-func (l *loader) evidence(all []*segment) recovery.Evidence {
-	o, c := &l.options, l.config.Load()
+// applyManifest sets the log start offset, and records the missing segments. It returns all segments, including the missing ones.
+func (l *loader) applyManifest(all []*segment) ([]*segment, error) {
+	o, found := &l.options, all
 	e := recovery.Evidence{
-		LogStart: o.LogStart, HasLogStart: o.HasLogStart, RecoveryPoint: o.RecoveryPoint, Clean: o.Clean,
-		Listed: l.list.bases, RollMarkers: l.rollMarkers.All(), StoredStart: kafka.NoOffset, StartFile: l.deletions.savedStart(),
-		Reaches: func(base, at kafka.Offset) bool { return l.reaches(all[floor(all, base)], at) },
-		Epochs:  l.epochs.starts.All(), EpochsLost: l.epochs.sum == 0 || !slices.Contains(l.names, checkpoint.EpochsFile),
-		TopicTiered: c.EnablesTiering(), BrokerTiers: c.brokerTiers, ConfirmsUntiered: l.owner.ConfirmsUntiered,
-	}
-	if file := l.deletions.file; file.name != "" {
-		e.StoredStart = file.state.Start
+		RecoveryPoint: o.RecoveryPoint, Clean: o.Clean, Listed: l.dir.manifest.All(manifest.Listed), RollMarkers: l.rollMarkers.offsets,
+		Reaches: func(base, at kafka.Offset) bool { return l.reaches(found[floor(found, base)], at) },
 	}
 	for _, s := range all {
 		e.Segments = append(e.Segments, recovery.Segment{Base: s.base, Empty: s.size.Load() == 0})
 	}
-	return e
-}
-
-// applyPlan records the missing segments and the log start offset. It returns all segments, including the missing ones.
-func (l *loader) applyPlan(all []*segment) ([]*segment, error) {
-	for _, r := range l.plan.Missing {
-		if err := l.corruptions.mark(Corruption{From: r.From, To: r.To}); err != nil {
+	o.LogStart, l.tiered = l.findStart(e)
+	e.Start = max(o.LogStart, l.deletions.state.Load().Start, l.dir.manifest.RemovedEnd())
+	for _, r := range e.Missing() {
+		if err := unlessExhausted(l.corruptions.mark(Corruption{From: r.From, To: r.To})); err != nil { // The segment stays listed.
 			return nil, err
 		}
 		i := floor(all, r.From)
@@ -165,12 +158,10 @@ func (l *loader) applyPlan(all []*segment) ([]*segment, error) {
 		s.modified = all[i+1].modified
 		all = slices.Insert(all, i+1, s)
 	}
-	l.options.LogStart = l.plan.Start
-	l.tiering.presumed.Store(l.plan.Presumed)
-	if !l.plan.StartFile {
-		return all, nil
-	}
-	return all, l.deletions.saveStart(l.plan.Start)
+	l.remotePrefix = l.tiered != manifest.Untiered && len(all) > 0 && o.LogStart < all[0].base
+	l.deletions.tiered.Store(l.tiered == manifest.Tiered)
+	l.tiering.presumed.Store(l.tiered == manifest.Presumed)
+	return all, nil
 }
 
 // closeFiles closes the files that Open has used, because an idle log holds no file descriptors.
@@ -213,7 +204,7 @@ func (l *loader) findLog(all []*segment) (kafka.Offset, error) {
 // initOffsets initializes the offsets of a log whose segments have been loaded.
 func (l *loader) initOffsets(end kafka.Offset) {
 	start, local := l.options.LogStart, max(l.options.LogStart, l.FirstSegmentBase())
-	if !l.plan.RemotePrefix {
+	if !l.remotePrefix {
 		start = local
 	}
 	l.deletions.setStart(start)

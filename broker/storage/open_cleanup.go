@@ -8,7 +8,9 @@ import (
 	"syscall"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
@@ -30,9 +32,14 @@ func (l *loader) completeInterruptedOps() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.list.read(names); err != nil {
+	if err := l.loadManifest(names); err != nil {
 		return nil, err
 	}
+	removed, err := l.finishRetention(names)
+	if err != nil {
+		return nil, err
+	}
+	changed = changed || removed
 	if len(swaps) > 0 {
 		changed = true
 		if err := l.finishSwap(swaps); err != nil {
@@ -50,6 +57,20 @@ func (l *loader) completeInterruptedOps() ([]string, error) {
 		return nil, err
 	}
 	return l.dir.FS.List(l.dir.Path)
+}
+
+// finishRetention removes the segments whose removal a crash has undone. It requires the segment that followed them, which shows that the manifest describes
+// these files.
+func (l *loader) finishRetention(names []string) (changed bool, err error) {
+	bases := logfile.Offsets(names, logfile.Log)
+	n, followed := slices.BinarySearch(bases, l.dir.manifest.RemovedEnd())
+	if !followed {
+		return false, nil
+	}
+	for _, base := range bases[:n] {
+		err = errors.Join(err, l.dir.Remove(logfile.Name(base, logfile.Log)))
+	}
+	return n > 0, err
 }
 
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
@@ -110,7 +131,7 @@ func (l *loader) removeTempFiles(names []string) (kept []string, changed bool, e
 	for _, name := range names {
 		_, suffix, ok := logfile.Parse(name)
 		if strings.HasSuffix(name, logfile.Temporary) ||
-			ok && (strings.HasSuffix(suffix, logfile.Cleaned) || strings.HasSuffix(suffix, logfile.Deleted) && !l.uses(name)) {
+			ok && (strings.HasSuffix(suffix, logfile.Cleaned) || strings.HasSuffix(suffix, logfile.Deleted) && !importer.Obsolete(name)) {
 			changed = true
 			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
 			continue
@@ -120,23 +141,9 @@ func (l *loader) removeTempFiles(names []string) (kept []string, changed bool, e
 	return kept, changed, err
 }
 
-// uses reports whether a file that ends in .deleted belongs to the log's state.
-func (l *loader) uses(name string) bool {
-	switch sidecar.Find(name) {
-	case nil, sidecar.PatchSpool:
-		return false
-	case sidecar.SegmentList: // A list that the log does not maintain would become stale.
-		return l.options.DetectLoss
-	case sidecar.DeletionState:
-		_, intact := parseDeletionsName(name)
-		return intact
-	}
-	return true
-}
-
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
 func (l *loader) finishSwap(swaps []string) error {
-	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
+	first, end, listed := kafka.Offset(math.MaxInt64), kafka.Offset(0), l.dir.manifest.All(manifest.Listed)
 	for _, name := range swaps {
 		base, suffix, _ := logfile.Parse(name)
 		if suffix != logfile.Log+logfile.Swap {
@@ -147,8 +154,8 @@ func (l *loader) finishSwap(swaps []string) error {
 			return err
 		}
 		// The last offset can be wrong too. A rewrite unlists the later segments that it replaces before it creates a .swap file, so a listed one must stay.
-		if i, _ := slices.BinarySearch(l.list.bases, base+1); i < len(l.list.bases) {
-			next = min(next, l.list.bases[i])
+		if i, _ := slices.BinarySearch(listed, base+1); i < len(listed) {
+			next = min(next, listed[i])
 		}
 		first, end = min(first, base), max(end, next)
 	}
@@ -216,7 +223,7 @@ func (l *loader) removeOrphans(names []string) (changed bool, err error) {
 	logs := logfile.Offsets(names, logfile.Log)
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
-		if _, listed := slices.BinarySearch(l.list.bases, base); listed && suffix == logfile.TxnIndex && len(logs) > 0 && base < logs[len(logs)-1] {
+		if suffix == logfile.TxnIndex && l.dir.manifest.Has(manifest.Listed, base) && len(logs) > 0 && base < logs[len(logs)-1] {
 			continue // If the segment is missing and cannot be repaired, only this file has the outcome of its transactions.
 		}
 		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] ||

@@ -46,7 +46,9 @@ func TestCorruptEndOfASwapRemovesNoOtherSegment(t *testing.T) {
 		second, err2 := logfile.Read(fs, l.dir.At(logfile.Name(2, logfile.Log)))
 		second[len(second)/2+7-bit/8] ^= 1 << (bit % 8)
 		group := (*l.segments.Load())[:2]
-		must(t, errors.Join(err1, err2, l.Close(), l.list.remove(group[1:], false), l.derived.unrecord(group)))
+		must(t, l.Flush())
+		l.dir.unlist(group[1:]...)
+		must(t, errors.Join(err1, err2, l.derived.unrecord(group), l.Abandon()))
 		must(t, logfile.Write(fs, l.dir.At(logfile.Name(0, logfile.Log+logfile.Swap)), append(first, second...)))
 		l = recovered(t, l)
 		var bases []kafka.Offset

@@ -6,7 +6,6 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // hasFlushedRecords reports whether a log that is being opened has records that were flushed, which has also written the leader epoch checkpoint.
@@ -95,19 +94,17 @@ func (s *epochScan) stop(flushed bool) { s.damaged, s.torn = s.damaged || flushe
 func (l *loader) storeLateEpochStart() error {
 	s := l.deletions.current().LimitLateEpochStart(l.LogEnd())
 	l.deletions.state.Store(&s)
-	if s.LateEpochStart != l.deletions.file.state.LateEpochStart {
-		if err := l.deletions.save(s); err != nil && !vfs.Exhausted(err) {
-			return err
-		}
+	if stored, _ := l.dir.manifest.Deletions(); s.LateEpochStart == stored.LateEpochStart {
+		return nil
 	}
-	return l.deletions.sync()
+	return unlessExhausted(l.deletions.store(s))
 }
 
 // suspendEpochs moves the epochs that start at or after the recovery point to l.unverifiedEpochs before recovery, because they may belong to
 // truncated records. The epochs of remote records are retained, because they were durable before their segments were deleted.
 func (l *loader) suspendEpochs(all []*segment) {
 	from := l.options.RecoveryPoint
-	if l.plan.RemotePrefix {
+	if l.remotePrefix {
 		from = max(from, all[0].base)
 	}
 	for _, e := range l.epochs.starts.All() {

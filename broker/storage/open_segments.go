@@ -27,7 +27,7 @@ func (l *loader) reaches(s *segment, at kafka.Offset) bool {
 // precede any replay. The segments from index scanned on may be torn, and recovery examines their markers.
 func (l *loader) findShortSegments(all []*segment, scanned int) error {
 	for i, s := range all[:len(all)-1] {
-		for _, at := range l.corruptions.markers.All() {
+		for _, at := range slices.Clone(l.corruptions.markers.offsets) {
 			if floor(all, at) == i && (i < scanned || s.size.Load() == 0) {
 				if err := l.restoreCorruption(s, at); err != nil {
 					return err
@@ -121,8 +121,10 @@ func (l *loader) expectIndexes(all []*segment, exists map[string]bool) error {
 			s.aborted.MarkEmpty()
 		case !l.derived.inherited || !has(logfile.Index) || !has(logfile.TimeIndex): // A missing transaction index looks like an empty one.
 			s.aborted.Expect(index.NoSum)
-			if l.wasFlushed(s.base) { // After a crash, the rebuilt indexes must not make the segment look inherited and complete.
-				if err := unlessExhausted(l.dir.manifest.Create()); err != nil {
+			if origin, startFile := l.dir.manifest.Origin(); origin == manifest.Foreign && l.wasFlushed(s.base) {
+				// After a crash, the rebuilt indexes must not make the segment look inherited and complete.
+				l.dir.manifest.SetOrigin(manifest.Converted, startFile)
+				if err := unlessExhausted(l.dir.commit()); err != nil {
 					return err
 				}
 			}
@@ -148,42 +150,33 @@ func (s *segment) expect(e manifest.Segment) {
 	}
 }
 
-// loadManifest reads the manifest of a log that is being opened.
-func (l *loader) loadManifest(names []string) (err error) {
-	if l.dir.manifest, err = manifest.Read(l.dir.FS, l.dir.Path, names); err != nil {
-		return err
-	}
-	m := l.dir.manifest
-	l.derived.inherited = !m.StartAt(l.options.NowMs)
-	if id, ok := m.TopicID(); ok && id == l.TopicID() {
-		_, err = l.derived.checkTopicID()
-	} else if ok && !l.TopicID().IsZero() { // The manifest describes another topic.
-		for _, name := range m.Names() {
-			m.Delete(name)
-		}
-		return m.Rewrite()
-	}
-	return unlessExhausted(err)
-}
-
 // reconcileManifest makes the manifest match a log that was just loaded.
 func (l *loader) reconcileManifest() error {
-	m, all, outdated := l.dir.manifest, *l.segments.Load(), false
-	for _, name := range m.Names() {
-		base, suffix, _ := logfile.Parse(name)
-		if i := floor(all, base); suffix == logfile.Log {
-			e, _ := m.Segment(base)
-			if i < 0 || all[i].base != base || i == len(all)-1 && (e.Sealed || e.Size > all[i].size.Load()) {
-				m.Delete(name)
-				outdated = outdated || i >= 0 // A log that restarts below its first segment rewrites the manifest.
-			}
-		} else if suffix == logfile.Snapshot && (i < 0 || all[i].base != base && !slices.Contains(l.snapshots.offsets, base)) {
-			m.DeleteSnapshot(base)
+	m, all := l.dir.manifest, *l.segments.Load()
+	find := func(base kafka.Offset) (_ *segment, last bool) {
+		if i := floor(all, base); i >= 0 && all[i].base == base && !l.fresh() {
+			return all[i], i == len(all)-1
+		}
+		return nil, false
+	}
+	for _, base := range m.All(manifest.Listed) {
+		if s, last := find(base); s == nil || !last && s.size.Load() == 0 && !s.corrupt() {
+			m.Remove(manifest.Listed, base)
 		}
 	}
-	if outdated {
-		if err := l.derived.unrecord(all[len(all)-1:]); err != nil {
-			return err
+	for _, base := range m.Described(logfile.Log) {
+		e, _ := m.Segment(base)
+		if s, last := find(base); s == nil {
+			m.DeleteSegment(base)
+		} else if last && (e.Sealed || e.Size > s.size.Load()) {
+			if err := l.derived.unrecord([]*segment{s}); err != nil {
+				return err
+			}
+		}
+	}
+	for _, at := range m.Described(logfile.Snapshot) {
+		if s, _ := find(at); s == nil && (at < all[0].base || !slices.Contains(l.snapshots.offsets, at)) {
+			m.DeleteSnapshot(at)
 		}
 	}
 	if l.derived.inherited {

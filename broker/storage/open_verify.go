@@ -4,14 +4,15 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/recovery"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
 )
 
-// verify compares a log that was just loaded with its checkpoints and its segment list. It reports a loss before it
-// rewrites the list, so that a crash cannot remove the evidence before the owner has recorded the loss.
+// verify compares a log that was just loaded with its checkpoints and its manifest. It reports a loss before the
+// manifest changes, so that a crash cannot remove the evidence before the owner has recorded the loss.
 func (l *loader) verify() error {
 	o := &l.options
 	if !o.DetectLoss {
@@ -19,19 +20,17 @@ func (l *loader) verify() error {
 	}
 	loaded := recovery.Loaded{
 		End: l.LogEnd(), ActiveBase: l.ActiveBase(), HasSegmentFile: !l.fresh(), Gap: kafka.NoOffset,
-		RecoveryPoint: o.RecoveryPoint, HighWatermark: o.HighWatermark, Listed: l.list.bases, HadSegments: o.HadSegments,
+		RecoveryPoint: o.RecoveryPoint, HighWatermark: o.HighWatermark, Listed: l.dir.manifest.All(manifest.Listed), HadSegments: o.HadSegments,
 	}
-	if l.list.hasGap {
-		loaded.Gap = l.list.gap
+	if gap, ok := l.Gap(); ok {
+		loaded.Gap = gap
 	}
 	l.reportLoss(loaded.Loss())
 	// Above a stale recovery point, recovery would trust new records that were never flushed.
 	if l.LogEnd() < o.RecoveryPoint {
-		if err := l.owner.LowerRecoveryPoint(l.RecoveryPoint()); err != nil {
-			return err
-		}
+		return l.owner.LowerRecoveryPoint(l.RecoveryPoint())
 	}
-	return l.relist()
+	return nil
 }
 
 // fenceCorruption keeps the known corrupt ranges from affecting leader epoch lookups and new appends.
@@ -48,22 +47,10 @@ func (l *loader) reportLoss(reason string) {
 	}
 }
 
-// relist makes the segment list match a log that was just loaded.
-func (l *loader) relist() error {
-	all := *l.segments.Load()
-	var bases []kafka.Offset
-	for i, s := range all {
-		if s.size.Load() > 0 || s.corrupt() || i == len(all)-1 && !l.fresh() {
-			bases = append(bases, s.base)
-		}
-	}
-	return l.list.reset(bases, l.rollMarkers.Len() > 0)
-}
-
 // restoreCorruptions examines the marked offsets that loading the log has not explained, and removes the markers of those that are intact.
 func (l *loader) restoreCorruptions() error {
 	all := *l.segments.Load()
-	for _, at := range l.corruptions.markers.All() {
+	for _, at := range slices.Clone(l.corruptions.markers.offsets) {
 		if i := floor(all, at); i >= 0 && at < l.LogEnd() {
 			if err := l.restoreCorruption(all[i], at); err != nil {
 				return err
@@ -125,21 +112,4 @@ func (l *loader) flushRecovered() error {
 		err = vfs.SyncDir(l.dir.FS, l.dir.FS.PathDir(l.dir.Path))
 	}
 	return l.failFlush(err)
-}
-
-// adoptDeletions completes the deletion state of a log that has been loaded. A log without a stored state may have purged anything that it has compacted.
-func (l *loader) adoptDeletions() error {
-	s := l.deletions.current()
-	if l.deletions.file.name == "" {
-		s.Inherited, s.Purge.End = s.Start, max(0, min(l.options.Cleaned, l.LogEnd()))
-		s.Compaction = s.Compaction.Extend(s.Purge.End, l.epochs.At(s.Purge.End-1))
-	}
-	if s.Purge.End > 0 && s.Purge.ID == 0 { // A crash may also have interrupted a purge.
-		s.Purge = s.Purge.Complete(0, l.deletions.purgeSalt(l.options.NowMs))
-	}
-	l.deletions.state.Store(&s)
-	if l.deletions.adopted = true; l.deletions.savedStart() == kafka.NoOffset {
-		return nil
-	}
-	return l.deletions.storeBesideStartFile()
 }

@@ -11,6 +11,8 @@ type Owner interface {
 	Schedule(*Log, Task)
 	// SegmentCreated reports that an empty log has a segment file now.
 	SegmentCreated(*Log)
+	// ManifestCommitted reports what may be expected of the log's manifest from now on. The owner need not make it durable.
+	ManifestCommitted(ManifestExpectation)
 	// Lost reports that the log has lost records, if Options.DetectLoss is set. Open calls it before the evidence changes.
 	Lost(Loss)
 	// Failed reports that a read or a write has failed. The log returns KAFKA_STORAGE_ERROR from then on.
@@ -58,6 +60,9 @@ func (Standalone) Schedule(*Log, Task) {}
 
 // SegmentCreated does nothing.
 func (Standalone) SegmentCreated(*Log) {}
+
+// ManifestCommitted does nothing.
+func (Standalone) ManifestCommitted(ManifestExpectation) {}
 
 // Lost does nothing. Log.Loss also returns the loss.
 func (Standalone) Lost(Loss) {}

@@ -47,6 +47,8 @@ type Patch struct {
 
 	repair *SegmentRepair
 	start  int64 // position in the spool
+	// dense is the offset up to which the batches continue From without a gap.
+	dense kafka.Offset
 	// revealed lists the leader epochs that start in the patch, and that the log lacks there.
 	revealed []kafka.EpochStart
 }
@@ -101,7 +103,7 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 	ranges := s.corruptions()
 	r.l.appending.Unlock()
 	for _, c := range ranges {
-		p := &Patch{Corruption: c, Next: c.From, FirstOffset: c.From, repair: r}
+		p := &Patch{Corruption: c, Next: c.From, FirstOffset: c.From, repair: r, dense: c.From}
 		r.Patches = append(r.Patches, p)
 		if !s.foreign.Load() {
 			p.fillFrom(f)
@@ -116,7 +118,8 @@ func until(ctx context.Context) func(batchscan.Header, batch.View) error {
 
 // fillFrom fills the patch from the segment's own file if the whole range is intact there.
 func (p *Patch) fillFrom(f vfs.File) {
-	w := batchscan.Walk(batchscan.Segment{File: f, Path: p.File, Size: p.after().Position, End: p.To}, batchscan.Cursor{Position: p.Position, Offset: p.From})
+	file := batchscan.Segment{File: f, Path: p.File, Size: p.after().Position, End: p.To, Dense: true, SparseEnd: p.repair.l.gaps.SparseEnd()}
+	w := batchscan.Walk(file, batchscan.Cursor{Position: p.Position, Offset: p.From})
 	defer w.Release()
 	for w.Position < w.Size {
 		h, v, err := w.Next()
@@ -141,6 +144,7 @@ func (p *Patch) Reset() {
 		p.repair.spooled = p.start
 	}
 	p.Next, p.Size, p.revealed = p.From, 0, nil
+	p.dense = p.From
 }
 
 // Check returns an error unless a batch is intact, starts at or after offset from, and fits the range and the log's leader epochs. Two logs with the same
@@ -183,6 +187,9 @@ func (p *Patch) Append(v batch.View) error {
 	}
 	if n := len(p.revealed); (n == 0 || p.revealed[n-1].Epoch < v.Epoch()) && r.l.corruptions.hidesEpochOf(v) {
 		p.revealed = append(p.revealed, kafka.EpochStart{Epoch: v.Epoch(), Start: v.BaseOffset()})
+	}
+	if v.BaseOffset() == p.dense {
+		p.dense = v.EndOffset()
 	}
 	p.Next, p.Size, r.spooled = v.EndOffset(), p.Size+int64(len(v)), r.spooled+int64(len(v))
 	return nil

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -27,8 +28,8 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 	if err := l.Flush(); err != nil { // Neither a roll marker nor the write-ahead log may refer to the old file.
 		return err
 	}
-	if err := r.revealEpochs(); err != nil {
-		return err
+	if err := errors.Join(r.revealEpochs(), r.explainGaps()); err != nil {
+		return abortedIfGone(err)
 	}
 	s, err := createSegment(l.dir, r.old.base, logfile.Cleaned, nowMs)
 	if err != nil {
@@ -47,6 +48,17 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 		err = errors.Join(err, s.remove())
 	}
 	return abortedIfGone(err)
+}
+
+// explainGaps makes the gaps of the patches legal. Their source has explained them, or an operator has skipped them.
+func (r *SegmentRepair) explainGaps() error {
+	var end kafka.Offset
+	for _, p := range r.Patches {
+		if p.dense < p.Next {
+			end = p.Next
+		}
+	}
+	return r.l.exclusively(r.old.segment, func(*segment) error { return r.l.gaps.explain(end) })
 }
 
 // write writes the new segment file.
@@ -157,7 +169,8 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 		err = errors.Join(err, l.deletions.setPurge(l.deletions.current().Purge.Complete(purgedEnd, l.deletions.purgeSalt(nowMs))))
 	}
 	if s.size.Load() == 0 {
-		err = errors.Join(err, l.list.remove([]*segment{old}, false))
+		l.dir.manifest.Remove(manifest.Listed, old.base)
+		err = errors.Join(err, l.dir.commitRemovals())
 	}
 	if err != nil && !vfs.SyncFailed(err) {
 		return err

@@ -10,7 +10,7 @@ import (
 // could keep a value whose tombstone it has missed (docs/internals/design/0024-deletion.md).
 
 // ForeignEnd returns the offset below which Apache Kafka or an earlier release may have compacted the records without leaving evidence. It covers a log that
-// was opened without a manifest, and the gaps that the log has fetched since it was opened. It is not stored.
+// was imported without checksums, and the gaps that the log has fetched since it was opened. It is not stored.
 func (d *Deletions) ForeignEnd() kafka.Offset { return kafka.Offset(d.foreignEnd.Load()) }
 
 // RecordLateEpochStart durably records where the batches that are about to be appended start a leader epoch after a gap. Only batches below committed count,
@@ -39,10 +39,7 @@ func (d *Deletions) RecordLateEpochStart(records []byte, committed kafka.Offset)
 	return l.modify(func() error {
 		s := d.current()
 		s.LateEpochStart = late
-		if err := d.change(s); err != nil {
-			return err
-		}
-		return d.sync()
+		return d.store(s)
 	})
 }
 
@@ -55,7 +52,7 @@ func (d *Deletions) InheritPurge(p deletion.Purge) error {
 func (d *Deletions) setPurge(p deletion.Purge) error {
 	s := d.current()
 	s.Purge = p
-	return d.set(s)
+	return d.store(s)
 }
 
 // RecordLaggingFetch records that another replica has fetched committed records from an offset, which postpones purges. nowMs is a monotonic time.

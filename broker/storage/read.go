@@ -84,10 +84,13 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		}
 		b := bounds{from: from, limit: limit, end: end, upTo: upTo, whole: upTo >= end, highWatermark: l.HighWatermark(), maxBytes: maxBytes, minOne: minOne}
 		s, found, err := l.readSegment(all[i], b, i < len(all)-1)
+		if err == nil && s.Len() > 0 {
+			err = l.gaps.checkRead(all[i], from, s.Base)
+		}
 		if err != nil || found || i == len(all)-1 {
 			return s, err
 		}
-		if err := l.checkEnd(all[i], from); err != nil {
+		if err := l.checkEnd(all[i], from, end); err != nil {
 			return Slice{}, err
 		}
 		if all[i+1].base >= upTo {
@@ -141,8 +144,9 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	return slice, found, nil
 }
 
-// checkEnd returns an error if records are known to belong after the last batch of an inactive segment, which ends at or before an offset.
-func (l *Log) checkEnd(s *segment, at kafka.Offset) error {
+// checkEnd returns an error if records are known to belong after the last batch of an inactive segment, which ends at or before offset at. The next
+// segment starts at offset end.
+func (l *Log) checkEnd(s *segment, at, end kafka.Offset) error {
 	size := s.size.Load()
 	if s.offsets.HasEntryAfter(size - 1) {
 		if _, err := l.corruptions.inspect(s, examination{from: at}); err != nil {
@@ -152,7 +156,7 @@ func (l *Log) checkEnd(s *segment, at kafka.Offset) error {
 	if c, corrupt := s.corruptionAt(max(at, s.base)); corrupt {
 		return c.Err
 	}
-	return nil
+	return l.gaps.checkRead(s, at, end)
 }
 
 // errMoved returns the error for a read of an offset that is only in remote storage.

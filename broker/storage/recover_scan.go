@@ -75,7 +75,7 @@ func (r *recoveryScan) step() error {
 	if err != nil && planted.Is(planted.TrustTail) {
 		h, err = r.w.Scanner().NextInOrder(at, r.w.Size, r.w.Size)
 	}
-	if r.w.Cursor = at; r.end >= l.options.RecoveryPoint && h.Size > 0 && l.truncation.identifies(h.Base, h.Epoch) {
+	if r.w.Cursor = at; r.end >= l.options.RecoveryPoint && h.Size > 0 && l.dir.wasTruncated(h.Base, h.Epoch) {
 		return r.cut(r.badBatch("offset %d, which was truncated before the crash", h.Base))
 	}
 	if err == nil {
@@ -160,7 +160,7 @@ func (s *segment) headerAt(position int64) (batchscan.Header, bool) {
 // written reports whether the bytes at the cursor are known to have been intact, so that no crash explains their corruption.
 func (r *recoveryScan) written() bool {
 	o := &r.l.options
-	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptions.markers.Any(r.end, r.end+1)
+	return o.NoLostWrites || r.end < o.RecoveryPoint || r.s.recorded != nil && r.s.recorded.Sealed || r.l.corruptions.markers.any(r.end, r.end+1)
 }
 
 // classify decides whether the invalid bytes at the cursor are a torn write, which ends the log, or corruption, which a repair replaces. A torn write must
@@ -205,7 +205,7 @@ func (r *recoveryScan) checkEnd() error {
 
 // isMarkedGap reports whether records are known to be missing between the cursor and an offset.
 func (r *recoveryScan) isMarkedGap(to kafka.Offset) bool {
-	return r.l.corruptions.markers.Any(r.end, to)
+	return r.l.corruptions.markers.any(r.end, to)
 }
 
 func (r *recoveryScan) cut(cause error) error {

@@ -157,7 +157,11 @@ func (s *segment) refreshTime(size int64) error {
 // drop removes the given segments from the end of the log, last one first. Each removal is durable before the next one starts, so that a crash leaves
 // no gap.
 func (l *Log) drop(all []*segment) error {
-	if err := l.list.remove(all, false); err != nil {
+	if len(all) == 0 {
+		return nil
+	}
+	l.dir.unlist(all...)
+	if err := l.dir.commitRemovals(); err != nil {
 		return err
 	}
 	for i := len(all) - 1; i >= 0; i-- {

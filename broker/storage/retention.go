@@ -1,12 +1,10 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
 	"kvorum/broker/deletion"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -15,8 +13,8 @@ import (
 // Retention takes three steps. SelectExpired finds what has expired, the owner obtains a deletion.Permit, and Expire deletes what the permit still covers.
 // DeleteOldSegments removes only what needs no permit.
 //
-// These functions rename the files to .deleted and return their paths. The caller deletes them later. A crash may bring segments back, and the next
-// retention check removes them again. The oldest segments are removed first, so that the log never has a gap.
+// These functions rename the files to .deleted and return their paths. The caller deletes them later. If a crash brings segments back, Open
+// removes them again.
 
 // DeleteOldSegments removes the segments below the proven log start offset.
 //
@@ -307,7 +305,10 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	if err := l.dir.releaseWAL(); err != nil {
 		return nil, err
 	}
-	if err := l.list.remove(all[:n], false); err != nil {
+	// Retention must free space even if the manifest cannot change. A crash before the next flush then causes a needless repair at worst.
+	l.dir.manifest.SetRemovedEnd(all[n].base)
+	l.dir.unlist(all[:n]...)
+	if err := unlessExhausted(l.dir.commit()); err != nil {
 		return nil, err
 	}
 	kept := slices.Clone(all[n:])
@@ -316,8 +317,9 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	if err != nil {
 		return paths, err
 	}
-	for _, s := range all[:n] {
-		l.dir.manifest.Delete(logfile.Name(s.base, logfile.Log))
+	err = l.snapshots.dropBefore(kept[0].base)
+	if l.dir.manifest.Unsaved() {
+		l.RequestFlush()
 	}
-	return paths, errors.Join(l.snapshots.dropBefore(kept[0].base), l.dir.manifest.Compact())
+	return paths, err
 }

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 )
 
@@ -48,10 +49,17 @@ func (l *Log) roll(base kafka.Offset, nowMs int64) (*segment, error) {
 		return nil, fmt.Errorf("fsync the directory %s: %w", l.dir.Path, err)
 	}
 	l.dir.newFiles, l.rolled = false, true
-	if l.options.DetectLoss {
-		if err := l.list.addRolled(old, s); err != nil {
+	if old.unnamed = false; old.size.Load() > 0 {
+		l.dir.manifest.Add(manifest.Listed, old.base)
+	} else { // An empty segment in the middle of the list would count as lost.
+		l.dir.unlist(old)
+		if err := l.dir.commitRemovals(); err != nil {
 			return nil, err
 		}
+	}
+	l.dir.manifest.Add(manifest.Listed, base)
+	if err := l.dir.save(); err != nil {
+		return nil, err
 	}
 	all := *l.segments.Load()
 	grown := append(all[:len(all):len(all)], s)

@@ -1,10 +1,13 @@
 package storage
 
-import "kvorum/internal/kafka"
+import (
+	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
+)
 
 // A power loss can remove the end of a rolled segment and leave the next segment intact. Offsets cannot reveal that, because compaction also leaves gaps,
-// even in a topic that is not compacted today. An fsync of the rolled segment would stall producers, so a roll instead creates an empty file whose name
-// holds the log end offset. Recovery ends the log at a segment that does not reach that offset. The next Flush deletes the marker, and compaction starts
+// even in a topic that is not compacted today. An fsync of the rolled segment would stall producers, so a roll instead records the log end offset
+// in the manifest. Recovery ends the log at a segment that does not reach that offset. The next Flush deletes the marker, and compaction starts
 // with a Flush.
 
 // markRoll creates the marker for a segment that is about to be followed by a new one. The marker is durable before the new segment exists.
@@ -13,18 +16,19 @@ func (l *Log) markRoll(old *segment) error {
 	if old.synced.Load() >= old.size.Load() {
 		return nil
 	}
-	if err := l.rollMarkers.Add(l.LogEnd()); err != nil {
+	l.rollMarkers.add(l.LogEnd())
+	if err := l.dir.commit(); !vfs.Exhausted(err) {
 		return err
 	}
-	return l.dir.Sync()
+	return old.log.Sync() // Retention must be able to roll a segment on a full disk.
 }
 
 // hasRollMarker reports whether a marker shows that the log had unflushed records at or after offset end and before the segment at base.
-func (l *Log) hasRollMarker(end, base kafka.Offset) bool {
-	return l.rollMarkers.Any(end+1, base+1)
+func (l *loader) hasRollMarker(end, base kafka.Offset) bool {
+	return l.rollMarkers.any(end+1, base+1)
 }
 
 // dropRollMarkers removes the markers after offset end. The segments after end must have been durably removed. l.appending must be held.
 func (l *Log) dropRollMarkers(end kafka.Offset) error {
-	return l.rollMarkers.Take(func(at kafka.Offset) bool { return at > end }).Remove()
+	return l.rollMarkers.drop(func(at kafka.Offset) bool { return at > end })
 }

@@ -1,13 +1,11 @@
 package storage
 
 import (
-	"slices"
-	"strings"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
-	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -73,9 +71,8 @@ func TestGapBetweenSegments(t *testing.T) {
 					t.Errorf("got log end offset %d, want %d", l.LogEnd(), c.want)
 				}
 				must(t, l.Close())
-				names, err := l.dir.FS.List(o.Dir)
-				if err != nil || slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, sidecar.RollMarker.Suffix()) }) {
-					t.Errorf("a clean shutdown left the files %v, error %v; want no roll marker", names, err)
+				if left := storedManifest(t, l.dir.FS, o.Dir).All(manifest.Rolled); len(left) > 0 {
+					t.Errorf("a clean shutdown left the roll markers %v", left)
 				}
 			})
 		}

@@ -43,6 +43,8 @@ type segment struct {
 
 	// The remaining fields belong to the appender.
 
+	// unnamed is true until the name of the file is durable, so that the manifest may list it.
+	unnamed bool
 	// prepare is not nil if the segment has no file yet. It must be called before the first write.
 	prepare      func() error
 	sinceIndex   int64           // bytes since the last index entry
@@ -84,7 +86,7 @@ func freshSegment(dir *partitionDir, base kafka.Offset, nowMs int64, prepare fun
 	s.empty()
 	s.offsets.MarkUncreated()
 	s.times.MarkUncreated()
-	s.prepare = prepare
+	s.prepare, s.unnamed = prepare, true
 	return s
 }
 

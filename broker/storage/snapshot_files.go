@@ -55,8 +55,8 @@ func (f *snapshotFiles) add(at kafka.Offset, snapshot, history []byte) error {
 // store durably writes a snapshot that was rebuilt or fetched.
 func (f *snapshotFiles) store(at kafka.Offset, data []byte) error {
 	m, name := f.dir.manifest, logfile.Name(at, logfile.Snapshot)
-	m.SetSnapshot(at, data)
-	if err := m.Rewrite(); err != nil { // The checksum of an earlier snapshot must not outlive a power loss.
+	m.StoreSnapshot(at, data)
+	if err := f.dir.commit(); err != nil { // The checksum of an earlier snapshot must not outlive a power loss.
 		return err
 	}
 	if err := vfs.Replace(f.dir.FS, f.dir.At(name), data); err != nil {
@@ -116,7 +116,7 @@ func (f *snapshotFiles) dropFrom(from kafka.Offset) error {
 	keep := sort.Search(len(f.offsets), func(i int) bool { return f.offsets[i] >= from })
 	err := f.remove(f.offsets[keep:])
 	if err == nil && keep < len(f.offsets) { // Other snapshots may take their names.
-		err = f.dir.manifest.Rewrite()
+		err = f.dir.commitRemovals()
 	}
 	f.offsets = f.offsets[:keep:keep]
 	return err

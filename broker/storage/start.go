@@ -6,7 +6,6 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -24,15 +23,15 @@ import (
 // Retention covers expired segments, the shortening of a segment on a full disk, another replica's claim whose records have all expired here, and the
 // remote records of a stranded log.
 //
-// All of them end in change. A tiered log first makes its start file durable, because nothing else could tell it where its remote records start. The
-// deletion state is then renamed, and only then is the offset published.
+// All of them end in change, which stores the deletion state before it publishes the offset. A tiered log also waits for the fsync, because nothing else could
+// tell it where its remote records start.
 //
 // The offset can also fall, or be replaced, if the records themselves are removed. A truncation below it calls withdraw before it changes a segment,
 // lowerStart when the log has its new end, and storeLoweredStart once that is durable. Until the last step, a crash leaves the old offset, so deleted records
 // never reappear. A failed truncation restores the old offset for the same reason.
 //
 // Two cases set the offset directly, with setStart. A log that restarts empty takes the leader's offset. A log that is being opened takes the offset from
-// package recovery, but starts at its first segment unless the earlier records are in remote storage.
+// its manifest, but starts at its first segment unless the earlier records are in remote storage.
 
 // Deletions owns the log start offset and the deletion state of a log: what was deleted and why, what compaction has purged, and the log's part in a
 // disagreement with other replicas. Package deletion has the rules. Unless a field says otherwise, Log.appending guards it.
@@ -44,9 +43,10 @@ type Deletions struct {
 	start atomic.Int64
 	state atomic.Pointer[deletion.State]
 
-	file deletionsFile
-	// startFile is the offset in the name of the start file, or NoOffset. It may be read without a lock.
-	startFile atomic.Int64
+	// changes counts the stored states, and never repeats a value.
+	changes uint64
+	// tiered is true if the manifest marks the log as tiered. It may be read without a lock.
+	tiered atomic.Bool
 	// adopted is false while Open has not completed the state yet.
 	adopted bool
 
@@ -92,7 +92,7 @@ func (d *Deletions) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
 	return d.deleteRecords(to, false)
 }
 
-// AdvanceDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log also gets its start file, even if the log start
+// AdvanceDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log is also marked as such, even if the log start
 // offset does not change. It does no I/O if all that is already durable.
 func (d *Deletions) AdvanceDurably(to kafka.Offset) error {
 	l := d.log
@@ -105,51 +105,41 @@ func (d *Deletions) AdvanceDurably(to kafka.Offset) error {
 	return err
 }
 
-// deleteRecords implements DeleteRecordsTo. If withStartFile is true, it writes the start file even if the log start offset does not change.
-func (d *Deletions) deleteRecords(to kafka.Offset, withStartFile bool) (kafka.Offset, error) {
+// deleteRecords implements DeleteRecordsTo. If tiered is true, it marks the log as tiered even if the log start offset does not change.
+func (d *Deletions) deleteRecords(to kafka.Offset, tiered bool) (kafka.Offset, error) {
 	l := d.log
-	stored, err := d.request(to, withStartFile)
-	if err != nil || !stored.unsynced {
+	if err := d.request(to, tiered); err != nil {
 		return l.LogStart(), err
 	}
 	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
-	err = l.dir.Sync()
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if closed := l.check(); closed != nil { // The directory may have been renamed.
-		return 0, closed
-	}
-	if err != nil {
+	if err := l.dir.commit(); err != nil && l.check() == nil {
 		return 0, l.fail(err)
 	}
-	if d.file == stored {
-		d.file.unsynced = false
-	}
-	return l.LogStart(), nil
+	return l.LogStart(), l.check()
 }
 
-// request advances the log start offset, and returns the file that must be made durable.
-func (d *Deletions) request(to kafka.Offset, withStartFile bool) (deletionsFile, error) {
+// request advances the log start offset without waiting for an fsync, unless the log is tiered.
+func (d *Deletions) request(to kafka.Offset, tiered bool) error {
 	l := d.log
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	if err := l.check(); err != nil {
-		return deletionsFile{}, err
+		return err
 	}
 	if hw := l.HighWatermark(); to > hw {
-		return deletionsFile{}, errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
+		return errcode.New(errcode.OffsetOutOfRange, "offset %d of %s is above the high watermark %d", to, l.options.Partition, hw)
 	}
 	var err error
-	if withStartFile && !l.fresh() {
-		err = d.saveStart(max(to, l.LogStart()))
+	if tiered && !l.fresh() {
+		err = d.markTiered()
 	}
 	if err == nil {
 		err = d.change(d.current().Request(deletion.Proof{Offset: to, Epoch: l.epochs.Latest()}))
 	}
 	if err != nil {
-		return deletionsFile{}, l.fail(err)
+		return l.fail(err)
 	}
-	return d.file, nil
+	return nil
 }
 
 // expireBelow advances the log start offset over records that a policy has expired. Log.appending must be held.
@@ -230,15 +220,16 @@ func (d *Deletions) change(next deletion.State) error {
 	if next == old {
 		return nil
 	}
+	if err := d.save(next); err != nil {
+		return err
+	}
 	if next.Start > old.Start {
-		if err := d.saveStartIfTiered(next.Start); err != nil {
-			return err
+		if !d.log.tiering.IsLocal() {
+			if err := d.commitTiered(); err != nil {
+				return err
+			}
 		}
 		d.forgetClaim()
-	}
-	// Deleting records must work on a full disk. Without the file, the log falls back on the checkpoint, which may be older and has no proofs.
-	if err := d.save(next); err != nil && !vfs.Exhausted(err) {
-		return err
 	}
 	d.state.Store(&next)
 	if next.Start > old.Start || next.Proven() > old.Proven() && !next.InDoubt() {
@@ -284,11 +275,7 @@ func (d *Deletions) lowerStart(end kafka.Offset) error {
 	if end >= d.log.LogStart() {
 		return nil
 	}
-	// Until the truncation is durable, the stored state must override the start file and the checkpoint. An inherited log has none yet.
-	if err := d.store(d.current()); err != nil {
-		return err
-	}
-	if err := d.saveStartIfTiered(end); err != nil {
+	if err := d.store(d.current()); err != nil { // The higher offset applies until the truncation is durable.
 		return err
 	}
 	d.setStart(end)
@@ -296,8 +283,7 @@ func (d *Deletions) lowerStart(end kafka.Offset) error {
 }
 
 // storeLoweredStart durably stores start if it is below oldStart. All records must be durably gone, and none may have been added. After a crash or an error
-// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Even an empty state is stored, because the checkpoint
-// would otherwise hide the next records after a crash. Log.appending must be held.
+// before that, the log is empty and starts at oldStart, and the replica fetches the missing prefix. Log.appending must be held.
 func (d *Deletions) storeLoweredStart(oldStart, start kafka.Offset) error {
 	if start >= oldStart {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/sidecar"
@@ -22,7 +23,7 @@ func (l *Log) AsStray(dir string, nowMs int64) *StrayLog {
 		Partition: l.Partition(), TopicID: l.TopicID(), Dir: dir, Files: l.options.Files, Config: l.Config(),
 		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: l.options.Disk,
 		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: nowMs,
-		DetectLoss: true, // The segment list prevents recovery from truncating the log at the gap.
+		DetectLoss: true,
 	}}
 }
 
@@ -44,39 +45,24 @@ func (l *Log) DivergenceOffset(other *Log) kafka.Offset {
 	}))
 }
 
-// StoredStart returns the log start offset in the deletion state of a log that is not open, given the names of its files.
-func StoredStart(names []string) (start kafka.Offset, found bool) {
-	var sequence uint64
-	for _, name := range names {
-		if file, ok := parseDeletionsName(name); ok && file.sequence >= sequence {
-			start, sequence, found = file.state.Start, file.sequence, true
-		}
-	}
-	return start, found
-}
-
-// CheckStraySegments returns an error if the segment list or the manifest shows that the stray log in dir has lost batches. CRCs cannot reveal that.
+// CheckStraySegments returns an error if the manifest shows that the stray log in dir has lost batches. CRCs cannot reveal that.
 func CheckStraySegments(fs vfs.FS, dir string) error {
 	names, err := fs.List(dir)
 	if err != nil {
 		return err
 	}
-	m, err := manifest.Read(fs, dir, names)
+	m, err := importer.Peek(fs, dir, names)
 	if err != nil {
 		return err
 	}
-	text, err := sidecar.Dir{FS: fs, Path: dir}.Read(sidecar.SegmentList)
-	if err != nil && !errors.Is(err, errNotExist) {
-		return err
+	if origin, _ := m.Origin(); origin == manifest.Lost {
+		return fmt.Errorf("%s may be incomplete: its %s is corrupt; remove that file to accept the segments as they are", dir, sidecar.Manifest.Name)
 	}
-	var list segmentList
-	list.decode(text)
-	list.dropIfStale(names)
 	bases := logfile.Offsets(names, logfile.Log)
-	if len(bases) == 0 { // A log with one segment has no list. Otherwise the manifest is no evidence, because it retains the entries of deleted segments.
-		bases = logfile.Offsets(m.Names(), logfile.Log)
+	if len(bases) == 0 { // An earlier release listed no single segment, and retained the checksums of deleted ones.
+		bases = m.Described(logfile.Log)
 	}
-	for _, base := range slices.Concat(list.bases, bases) {
+	for _, base := range slices.Concat(m.All(manifest.Listed), bases) {
 		name := logfile.Name(base, logfile.Log)
 		info, err := fs.Stat(fs.PathJoin(dir, name))
 		if errors.Is(err, errNotExist) {

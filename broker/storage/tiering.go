@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/tier"
-	"kvorum/internal/kafka"
 )
 
 // Tiering owns what a log knows about the copies of its records in remote storage. The log itself never contacts the bucket. Its owner reports which
@@ -37,7 +37,7 @@ func (t *Tiering) facts() tier.Facts {
 	l, c := t.log, t.log.config.Load()
 	return tier.Facts{
 		Enabled: c.EnablesTiering(), Disabled: c.DisablesTiering(), Presumed: t.presumed.Load(), TopicKnown: l.TopicConfirmed(),
-		StartFile: l.deletions.savedStart() != kafka.NoOffset, Prefix: l.LocalStart() > l.LogStart(),
+		Marked: l.deletions.tiered.Load(), Prefix: l.LocalStart() > l.LogStart(),
 	}
 }
 
@@ -56,7 +56,7 @@ func (t *Tiering) reconcile() error {
 		return nil
 	case s == tier.Presumed && l.config.Load().EnablesTiering():
 		defer t.presumed.Store(false)
-		return l.deletions.saveStart(l.LogStart())
+		return l.deletions.markTiered()
 	}
 	t.copied.Store(0) // The catalog of a topic that is not tiered justifies no local deletion.
 	switch {
@@ -74,21 +74,21 @@ func (t *Tiering) refutePresumption() error {
 	if local := l.LocalStart(); local > l.LogStart() {
 		l.logger.Info("topic is not tiered, advancing the log start offset", "partition", l.options.Partition.String(),
 			"from", int64(l.LogStart()), "to", int64(local))
-		if err := l.deletions.saveStart(local); err != nil {
-			return err
-		}
 		l.deletions.raiseUnproven(local)
 		l.RequestFlush()
 	}
 	t.presumed.Store(false)
+	if l.dir.manifest.Tiering() == manifest.Presumed {
+		l.dir.manifest.SetTiering(manifest.Untiered)
+	}
 	return nil
 }
 
-// leave is like reconcile, but also removes the start file of a log in tier.Leaving, so that ordinary retention resumes. A log that reconcile has just
-// moved to that state keeps the file until the next call, because the checkpoints still have the old offset. Log.appending must be held.
+// leave is like reconcile, but also removes the mark of a log in tier.Leaving, so that ordinary retention resumes. A log that reconcile has just
+// moved to that state keeps the mark until the next call. Log.appending must be held.
 func (t *Tiering) leave() error {
 	if t.State() == tier.Leaving {
-		if err := t.log.deletions.removeStartFile(); err != nil {
+		if err := t.log.deletions.unmarkTiered(); err != nil {
 			return err
 		}
 	}

@@ -143,10 +143,7 @@ func (t *Tiering) restartFrom(r RemoteStart, epochs *checkpoint.Epochs) error {
 	if err := l.snapshots.dropFrom(0); err != nil {
 		return err
 	}
-	if err := l.deletions.saveStart(r.LogStart); err != nil {
-		return err
-	}
-	if err := l.deletions.storeLoweredStart(l.LogStart(), r.LogStart); err != nil {
+	if err := l.deletions.storeRestart(r.LogStart, true); err != nil {
 		return err
 	}
 	if err := l.epochs.replace(epochs); err != nil {

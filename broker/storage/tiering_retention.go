@@ -137,7 +137,7 @@ func (t *Tiering) deleteLocal(n int) (paths []string, err error) {
 	l := t.log
 	// This applies also without a deletion, so that a log that has just become tiered stops relying on its checkpoints.
 	if !l.fresh() && l.config.Load().EnablesTiering() || n > 0 {
-		err = l.deletions.saveStart(l.LogStart())
+		err = l.deletions.markTiered()
 	}
 	if all := *l.segments.Load(); err == nil && n > 0 && all[n].base > l.LogStart() {
 		err = t.persistSnapshot(all[n].base)

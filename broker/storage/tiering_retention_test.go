@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/verify"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -187,8 +186,8 @@ func TestTailOfTieredLogIsIntact(t *testing.T) {
 		t.Errorf("got a tail from %d to %d, want 20 to 40", tail.Start, tail.End)
 	}
 	x.stop(true)
-	if report, err := verify.Partition(x.mem, crashDir); err != nil || len(report.Findings) > 0 {
-		t.Errorf("verify.Partition: %v, %v", report.Findings, err)
+	if report, err := verifyPartition(x.mem, crashDir); err != nil || len(report.Findings) > 0 {
+		t.Errorf("verifyPartition: %v, %v", report.Findings, err)
 	}
 }
 

@@ -20,7 +20,15 @@ func (t *Tiering) NeedsSnapshot() bool { return t.needsSnapshot.Load() }
 
 // hasRemoteRecords reports whether the log is known to start before its first segment, whose base offset is first. It also works during Open.
 func (t *Tiering) hasRemoteRecords(first kafka.Offset) bool {
-	return t.log.deletions.savedStart() != kafka.NoOffset && max(t.log.deletions.savedStart(), t.log.LogStart()) < first
+	return t.log.deletions.tiered.Load() && t.start() < first
+}
+
+// start returns the log start offset. Unlike Log.LogStart, it also works during Open.
+func (t *Tiering) start() kafka.Offset {
+	if !t.log.deletions.adopted {
+		return t.log.options.LogStart
+	}
+	return t.log.LogStart()
 }
 
 // requestSnapshot requests the repair of the snapshot at the base offset of the first segment.
@@ -41,7 +49,7 @@ func (t *Tiering) unknownRemoteRange(from kafka.Offset) *Corruption {
 		return nil
 	}
 	t.requestSnapshot(from)
-	return &Corruption{Partition: l.Partition(), Segment: kafka.NoOffset, From: l.deletions.savedStart(), To: from, Err: errNoRemoteSnapshot}
+	return &Corruption{Partition: l.Partition(), Segment: kafka.NoOffset, From: t.start(), To: from, Err: errNoRemoteSnapshot}
 }
 
 // RemoteRecords gives access to the remote segments of a log.

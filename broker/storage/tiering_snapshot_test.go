@@ -14,7 +14,7 @@ import (
 func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
 	restartWithoutSnapshots := func(x *tiered, clean bool) {
 		x.stop(clean)
-		x.remove(logfile.Snapshot, ".manifest.deleted")
+		x.remove(logfile.Snapshot, sidecar.Manifest.Name)
 		x.open()
 		x.SetHighWatermark(40)
 	}
@@ -63,9 +63,9 @@ func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
 		suspended bool
 	}{
 		{nil, false},
-		{[]string{".manifest.deleted"}, false}, // as release 0.9.0 leaves the log
-		{[]string{logfile.Deleted, sidecar.ProducerHistory.Suffix()}, false}, // as Apache Kafka leaves the log
-		{[]string{".manifest.deleted", logfile.Snapshot}, true},
+		{[]string{sidecar.Manifest.Name}, false},
+		{[]string{sidecar.Manifest.Name, sidecar.ProducerHistory.Suffix()}, false}, // as Apache Kafka leaves the log
+		{[]string{sidecar.Manifest.Name, logfile.Snapshot}, true},
 		{nil, true},
 	} {
 		x.stop(true)

@@ -97,14 +97,6 @@ func (l *Log) restart(start, end kafka.Offset, replace func() error) error {
 	if err == nil {
 		err = replace()
 	}
-	if err == nil {
-		if err = l.deletions.save(l.deletions.current()); vfs.Exhausted(err) {
-			err = nil // The segment's name has the log start offset.
-		}
-	}
-	if err == nil { // The earlier state would make a tiered log claim the offsets below its new segment.
-		err = l.deletions.sync()
-	}
 	if err != nil {
 		return l.fail(fmt.Errorf("fully truncate log %s and restart it at offset %d: %w", l.options.Partition, end, err))
 	}
@@ -235,10 +227,7 @@ func (l *Log) startAt(at kafka.Offset) error {
 	if err := l.epochs.clear(!l.tiering.IsLocal()); err != nil {
 		return err
 	}
-	if err := l.deletions.saveStartIfTiered(at); err != nil {
-		return err
-	}
-	if err := l.deletions.storeLoweredStart(l.LogStart(), at); err != nil {
+	if err := l.deletions.storeRestart(at, !l.tiering.IsLocal()); err != nil {
 		return err
 	}
 	if err := l.createOnlySegment(at, at); err != nil {
@@ -263,7 +252,13 @@ func (l *Log) dropAll() error {
 	if err := l.drop(*l.segments.Load()); err != nil {
 		return err
 	}
-	return errors.Join(l.truncation.remove(), l.dropRollMarkers(kafka.NoOffset))
+	if l.dir.manifest.RemovedEnd() > 0 {
+		l.dir.manifest.DeleteRemovedEnd()
+		if err := l.dir.commit(); err != nil {
+			return err
+		}
+	}
+	return errors.Join(l.dir.dropTruncationMarker(), l.dropRollMarkers(kafka.NoOffset))
 }
 
 // createOnlySegment makes an empty segment at offset end the only segment, and sets the log start offset and the log end offset.
@@ -272,7 +267,7 @@ func (l *Log) createOnlySegment(start, end kafka.Offset) error {
 	if err != nil {
 		return err
 	}
-	l.dir.newFiles = true
+	l.dir.newFiles, s.unnamed = true, true
 	l.segments.Store(&[]*segment{s})
 	l.owner.SegmentCreated(l)
 	l.deletions.setStart(start)

@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/storagetest"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -19,7 +17,7 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 			l := mustOpen(t, o)
 			all := appendN(t, l, batches, 1, maxSyncedOnTruncation/10, 0)
 			mustSucceed(t, l.TruncateTo(to))
-			if synced := l.active().synced.Load(); !l.truncation.exists() || synced > 0 {
+			if synced := l.active().synced.Load(); !l.dir.manifest.HasTruncated() || synced > 0 {
 				t.Fatalf("the truncation wrote no marker, and flushed %d bytes", synced)
 			}
 			want := kafka.Offset(to)
@@ -30,8 +28,8 @@ func TestTruncationOfAnUnflushedLogIsDurableWithoutAFlush(t *testing.T) {
 			}
 			mustSucceed(t, logfile.Write(l.dir.FS, l.active().log.Name(), all))
 			reopened := mustOpen(t, o)
-			if names := storagetest.ListAll(t, l.dir.FS, o.Dir); reopened.LogEnd() != want || storagetest.CountSuffix(names, sidecar.TruncationMarker.Name) > 0 {
-				t.Errorf("the log ends at %d, want %d; its files are %v", reopened.LogEnd(), want, names)
+			if marked := storedManifest(t, l.dir.FS, o.Dir).HasTruncated(); reopened.LogEnd() != want || marked {
+				t.Errorf("the log ends at %d, want %d; the marker remains: %t", reopened.LogEnd(), want, marked)
 			}
 			l.Fail(errRemoved)
 			mustSucceed(t, l.Close(), reopened.Close())

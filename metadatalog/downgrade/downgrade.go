@@ -33,16 +33,6 @@ func Check(c Cluster, to release.Release) []Obstacle {
 	return obstacles(c, func(f *feature) bool { return to < f.since })
 }
 
-// Required returns the oldest release that may open a broker's log directories, and the features that require it.
-func Required(c Cluster) (release.Release, []Obstacle) {
-	for r := release.Current; r > release.Oldest; r-- {
-		if found := obstacles(c, func(f *feature) bool { return f.since == r && f.refusal&byMark != 0 }); found != nil {
-			return r, found
-		}
-	}
-	return release.Oldest, nil
-}
-
 // Broker is what the controller knows about a broker that registers.
 type Broker struct {
 	// Software is the name that the broker sent in ApiVersions. The first releases of kvorum differ from Apache Kafka in nothing else.

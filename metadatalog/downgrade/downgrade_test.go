@@ -39,7 +39,7 @@ func TestMirrorTopicExcludesApacheKafkaUntilItIsPromoted(t *testing.T) {
 		if found := Excludes(cluster, brokers["kafka"]); (found != nil) != excluded {
 			t.Errorf("%s: Apache Kafka is excluded by %+v", phase, found)
 		}
-		if required, _ := Required(cluster); required != release.Oldest || Check(cluster, release.Oldest) != nil || Excludes(cluster, brokers["current"]) != nil {
+		if Check(cluster, release.Current) != nil || Excludes(cluster, brokers["current"]) != nil {
 			t.Errorf("%s: a supported release is refused", phase)
 		}
 	}
@@ -48,17 +48,24 @@ func TestMirrorTopicExcludesApacheKafkaUntilItIsPromoted(t *testing.T) {
 func TestNewFeatureRefusesEarlierReleasesWhileItIsInUse(t *testing.T) {
 	table := features
 	t.Cleanup(func() { features = table })
-	for use, want := range map[string]release.Release{"": release.Oldest, "a topic uses it": release.Current} {
+	for _, use := range []string{"", "a topic uses it"} {
 		features = []feature{{name: "new", since: release.Current, refusal: byMark | byController, inUse: func(Cluster) string { return use }}}
-		if required, _ := Required(Cluster{}); required != want {
-			t.Errorf("%q: the log directories require %s, want %s", use, required, want)
-		}
 		if (Check(Cluster{}, release.Oldest) == nil) != (use == "") || Check(Cluster{}, release.Current) != nil {
 			t.Errorf("%q: a downgrade has the obstacles %+v", use, Check(Cluster{}, release.Oldest))
 		}
 		if (Excludes(Cluster{}, Broker{Features: image.BrokerFeatures()}) == nil) != (use == "") || Excludes(Cluster{}, brokers["kafka"]) != nil {
 			t.Errorf("%q: the controller must reject only kvorum's brokers, and only while the feature is in use", use)
 		}
+	}
+}
+
+func TestManifestsPreventADowngradeButNotARollingUpgrade(t *testing.T) {
+	cluster := Cluster{Image: image.Empty()}
+	if found := Check(cluster, release.V0100); len(found) != 1 || !found[0].Refused {
+		t.Errorf("a downgrade has the obstacles %+v, want the manifests", found)
+	}
+	if found := Excludes(cluster, Broker{Software: "kvorum", Features: []image.FeatureRange{{Name: image.FeatureProducerReset}}}); found != nil {
+		t.Errorf("a broker that awaits its upgrade is excluded by %+v", found)
 	}
 }
 

@@ -1,8 +1,8 @@
 // Package downgrade has the table of the features that earlier releases or Apache Kafka lack, and decides from the metadata which of them are in use.
-// Three parts of kvorum act on that table: the controller rejects the registration of a broker that would damage data, each broker marks its log
-// directories so that such a release does not start on them, and `kvorum cluster features check-downgrade` reports all of it beforehand.
+// The controller rejects the registration of a broker that would damage data, and `kvorum cluster features check-downgrade` reports that beforehand.
 //
-// A feature that an earlier release cannot handle needs one row here, and no other code. docs/internals/formats/required-release.md describes the marks.
+// A feature that an earlier release cannot handle needs one row here. A new format of the log directories also needs the marks in
+// docs/internals/formats/required-release.md.
 //
 //kvorum:pure
 package downgrade
@@ -49,6 +49,12 @@ var features = []feature{
 		name: "mirrors", since: release.Oldest, refusal: byController | alsoKafka, inUse: mirrorTopic,
 		effect: "accepts writes to mirror topics",
 		remedy: "promote or fail over every mirror in `kvorum mirror list`",
+	},
+	{
+		name: "log manifests", since: release.Current, refusal: byMark,
+		inUse:  func(Cluster) string { return "every broker converts its log directories when it first starts" },
+		effect: "changes the logs without their manifests",
+		remedy: "none for an upgraded broker; start the earlier release on empty log directories instead, and let it fetch its replicas",
 	},
 }
 

@@ -99,7 +99,7 @@ func (w *logWriter) write(ctx context.Context, self kafka.BrokerID, logDirs []st
 		for name, offsets := range map[string]checkpoint.Offsets{
 			checkpoint.LogStart: w.starts[dir], checkpoint.RecoveryPoint: w.ends[dir], checkpoint.HighWatermark: w.ends[dir],
 		} {
-			err = errors.Join(err, vfs.Replace(vfs.Default, filepath.Join(dir, name), offsets.Append(nil)))
+			err = errors.Join(err, vfs.Replace(vfs.Default, filepath.Join(dir, name), checkpoint.Seal(offsets.Append(nil), 1)))
 		}
 		err = errors.Join(err, checkpoint.WriteCleanShutdown(vfs.Default, dir, plan.BrokerEpoch))
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
 
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/kafka"
 	vfsync "kvorum/internal/vfs"
 )
@@ -174,7 +174,7 @@ func TestWritesAreDurable(t *testing.T) {
 		epochs := &Epochs{}
 		epochs.Assign(kafka.LeaderEpoch(i), i)
 		offsets := Offsets{{Topic: "a", Partition: 1}: i}
-		if err := errors.Join(vfsync.Replace(mem, HighWatermark, offsets.Append(nil)), Write(mem, EpochsFile, epochs.Append(nil), manifest.New(mem, "")),
+		if err := errors.Join(vfsync.Replace(mem, HighWatermark, offsets.Append(nil)), Write(mem, EpochsFile, epochs.Append(nil), editlog.New(mem, "manifest", 1)),
 			WriteTopicID(mem, "", id), SyncTopicID(mem, ""), vfsync.SyncDir(mem, "")); err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/invariant"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -144,18 +144,18 @@ func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
 // ReadEpochs reads leader-epoch-checkpoint in a partition directory. A missing file yields an empty cache. If the file is corrupt, the log can
 // rebuild the epochs from its batches.
 func ReadEpochs(fs vfs.FS, dir string) (*Epochs, error) {
-	return LoadEpochs(fs, dir, manifest.New(fs, dir))
+	return LoadEpochs(fs, dir, new(editlog.File))
 }
 
-// LoadEpochs is like ReadEpochs, but also rejects a file that is older than the partition's manifest requires. Other programs remove that manifest, so a
+// LoadEpochs is like ReadEpochs, but also rejects a file that is older than the partition's manifest requires. An import discards the revision, so a
 // file without a checksum is older too.
-func LoadEpochs(fs vfs.FS, dir string, m *manifest.Manifest) (*Epochs, error) {
+func LoadEpochs(fs vfs.FS, dir string, m *editlog.File) (*Epochs, error) {
 	path := fs.PathJoin(dir, EpochsFile)
 	data, revision, err := Read(fs, path, m)
 	if err != nil {
 		return nil, err
 	}
-	if data != nil && revision < m.Revision(EpochsFile) && !bytes.Equal(data, header(nil, 0)) {
+	if data != nil && revision < Revision(m, EpochsFile) && !bytes.Equal(data, header(nil, 0)) {
 		return nil, fmt.Errorf("%s: %w: the checksum is missing", path, ErrCorrupt)
 	}
 	return ParseEpochs(path, data)

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -32,11 +32,11 @@ type Offsets map[kafka.TopicPartition]kafka.Offset
 
 // ReadOffsets reads an offset checkpoint. A missing file yields an empty result.
 func ReadOffsets(fs vfs.FS, path string) (Offsets, error) {
-	return LoadOffsets(fs, path, manifest.New(fs, fs.PathDir(path)))
+	return LoadOffsets(fs, path, new(editlog.File))
 }
 
-// LoadOffsets is like ReadOffsets, but also rejects a file that is older than the manifest of its directory requires.
-func LoadOffsets(fs vfs.FS, path string, m *manifest.Manifest) (Offsets, error) {
+// LoadOffsets is like ReadOffsets, but also rejects a file that is older than the journal of its directory requires.
+func LoadOffsets(fs vfs.FS, path string, m *editlog.File) (Offsets, error) {
 	data, _, err := Read(fs, path, m)
 	if err != nil {
 		return nil, err

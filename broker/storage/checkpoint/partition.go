@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -24,7 +24,7 @@ func ReadTopicID(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err error) {
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		return id, false, fmt.Errorf("list %s: %w", dir, err)
 	}
-	m, err := manifest.Read(fs, dir, names)
+	m, err := importer.Peek(fs, dir, names)
 	if err != nil {
 		return id, false, err
 	}

@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"kvorum/broker/internal/textsum"
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/vfs"
 )
 
@@ -19,20 +19,29 @@ func Seal(content []byte, r textsum.Revision) []byte {
 	return textsum.Seal(content, r)
 }
 
-// Write durably replaces a checkpoint file with its next revision, and then records that revision in the directory's manifest.
-func Write(fs vfs.FS, path string, content []byte, m *manifest.Manifest) error {
+// Revision returns a revision that a checkpoint file has durably reached according to the manifest or the journal of its directory, or 0.
+func Revision(m *editlog.File, name string) textsum.Revision {
+	n, _ := m.Numbers(name, 1)
+	return textsum.Revision(n[0])
+}
+
+// Write durably replaces a checkpoint file with its next revision, and then records that revision in the directory's manifest or journal.
+func Write(fs vfs.FS, path string, content []byte, m *editlog.File) error {
 	name := fs.PathBase(path)
-	next := m.Revision(name) + 1
+	next := Revision(m, name) + 1
 	if err := vfs.Replace(fs, path, Seal(content, next)); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
-	m.SetRevision(name, next)
-	return m.Save()
+	m.Hint(name, fmt.Sprint(next))
+	if err := m.Save(); !vfs.Exhausted(err) {
+		return err
+	}
+	return nil
 }
 
 // Read returns the content of a checkpoint file, or nil if the file is missing. It returns ErrCorrupt if the file is older than the directory's manifest
-// requires. The revision is 0 if the file has no entries or was written by Apache Kafka or an earlier release.
-func Read(fs vfs.FS, path string, m *manifest.Manifest) ([]byte, textsum.Revision, error) {
+// or journal requires. The revision is 0 if the file has no entries or was written by Apache Kafka or an earlier release.
+func Read(fs vfs.FS, path string, m *editlog.File) ([]byte, textsum.Revision, error) {
 	data, _, err := read(fs, path)
 	if errors.Is(err, syscall.EIO) { // If the whole disk has failed, writing the file again fails too.
 		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
@@ -42,15 +51,25 @@ func Read(fs vfs.FS, path string, m *manifest.Manifest) ([]byte, textsum.Revisio
 	}
 	name := fs.PathBase(path)
 	found, err := textsum.Check(data)
-	switch want := m.Revision(name); {
+	switch want := Revision(m, name); {
 	case err != nil:
 		return nil, 0, fmt.Errorf("%s: %w: %w", path, ErrCorrupt, err)
 	case len(data) > 0 && !bytes.HasSuffix(data, []byte("\n")):
 		return nil, 0, fmt.Errorf("%s: %w: the last line is truncated", path, ErrCorrupt)
 	case found > want: // A crash took the entry.
-		m.SetRevision(name, found)
+		m.Hint(name, fmt.Sprint(found))
 	case found > 0 && found < want:
 		return nil, 0, fmt.Errorf("%s: %w: revision %d has replaced revision %d", path, ErrCorrupt, found, want)
 	}
 	return data, found, nil
+}
+
+// LacksRevision reports whether an offset checkpoint is valid and has entries, but no revision. Apache Kafka writes such files.
+func LacksRevision(fs vfs.FS, path string) (bool, error) {
+	data, revision, err := Read(fs, path, new(editlog.File))
+	if errors.Is(err, ErrCorrupt) {
+		return false, nil
+	}
+	offsets, corrupt := ParseOffsets(path, data)
+	return err == nil && corrupt == nil && revision == 0 && len(offsets) > 0, err
 }

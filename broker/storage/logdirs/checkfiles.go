@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 )
 
 // CheckFiles verifies the files that belong to the online log directories themselves, and writes the damaged ones again from memory.
@@ -16,10 +17,12 @@ func (d *Dirs) CheckFiles() error {
 		if dir.offline() != nil {
 			continue
 		}
-		err := errors.Join(d.checkCheckpoints(dir), dir.manifest.Check())
-		if dir.inventory != nil {
-			err = errors.Join(err, dir.inventory.sync())
+		damaged, err := dir.journal.Check()
+		if damaged {
+			d.o.Logger.Warn("rewriting corrupt journal", "file", d.o.FS.PathJoin(dir.Path, sidecar.Journal.Name))
+			d.rebuilds.Add(1)
 		}
+		err = errors.Join(err, d.checkCheckpoints(dir), d.markRelease(dir))
 		if err != nil {
 			d.diskError(dir, err)
 			errs = append(errs, fmt.Errorf("check the files of log directory %s: %w", dir.Path, err))
@@ -36,7 +39,7 @@ func (d *Dirs) checkCheckpoints(dir *directory) error {
 	defer dir.writing.Unlock()
 	for _, name := range checkpoint.OffsetFiles {
 		path := d.o.FS.PathJoin(dir.Path, name)
-		offsets, err := checkpoint.LoadOffsets(d.o.FS, path, dir.manifest)
+		offsets, err := checkpoint.LoadOffsets(d.o.FS, path, dir.journal.File)
 		if was, ok := dir.written[name]; err == nil && ok && was != maphash.Bytes(checkpointSeed, offsets.Append(nil)) {
 			err = fmt.Errorf("%s: %w: it does not have the entries that were written", path, checkpoint.ErrCorrupt)
 		}

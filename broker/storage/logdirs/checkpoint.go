@@ -66,11 +66,11 @@ func (d *Dirs) writeOffsets(dir *directory, name string, offsets checkpoint.Offs
 	}
 	delete(dir.written, name)
 	delete(dir.offsetsHash, name)
-	if err := checkpoint.Write(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content, dir.manifest); err != nil {
+	if err := checkpoint.Write(d.o.FS, d.o.FS.PathJoin(dir.Path, name), content, dir.journal.File); err != nil {
 		return err
 	}
 	dir.written[name] = sum
-	return dir.manifest.Compact()
+	return nil
 }
 
 // offsets returns the current content for a checkpoint file of a directory.

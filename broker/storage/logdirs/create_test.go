@@ -67,7 +67,7 @@ func TestCreateTouchesNoFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		for dir, want := range map[string]string{
-			"/a/t-0": ".index .log .manifest.deleted .timeindex leader-epoch-checkpoint partition.metadata", "/a/late-0": "partition.metadata",
+			"/a/t-0": ".index .log .timeindex kvorum-manifest leader-epoch-checkpoint partition.metadata", "/a/late-0": "partition.metadata",
 		} {
 			var kinds []string
 			for _, name := range storagetest.ListAll(t, mem, dir) {

@@ -43,7 +43,8 @@ func TestKillDuringTheRebuildOfAnInheritedLog(t *testing.T) {
 	x := newLedger(t)
 	want := x.observe()
 	x.stop()
-	x.remove("index", sidecar.Manifest.Suffix())
+	x.visit()
+	x.remove("index")
 	for i, killed := range x.killsDuring(x.open) {
 		killed.open()
 		killed.want(fmt.Sprint("after kill ", i), want)
@@ -68,7 +69,7 @@ func TestZeroedManifestIsNoUpgrade(t *testing.T) {
 	x := newLedger(t)
 	want := x.observe()
 	x.stop()
-	x.damage(ledgerDir+"/"+sidecar.Manifest.At(testNow+1000), "zeroed")
+	x.damage(ledgerDir+"/"+sidecar.Manifest.Name, "zeroed")
 	x.remove(logfile.TxnIndex)
 	x.open()
 	x.want("after the damage", want)
@@ -96,7 +97,8 @@ func TestInheritedTransactionIndexIsAudited(t *testing.T) {
 	} {
 		intact, x := newLedger(t), newLedger(t)
 		x.stop()
-		x.remove("12"+logfile.TxnIndex, sidecar.Manifest.Suffix())
+		x.visit()
+		x.remove("12" + logfile.TxnIndex)
 		x.open()
 		use(intact)
 		use(x)
@@ -106,7 +108,7 @@ func TestInheritedTransactionIndexIsAudited(t *testing.T) {
 
 func TestBadSectorInADerivedFile(t *testing.T) {
 	for _, suffix := range []string{
-		sidecar.Manifest.Suffix(), logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, sidecar.ProducerHistory.Suffix(), "checkpoint",
+		sidecar.Manifest.Name, logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, sidecar.ProducerHistory.Suffix(), "checkpoint",
 	} {
 		x, rewritten := newLedger(t), map[string]bool{}
 		want := x.observe()

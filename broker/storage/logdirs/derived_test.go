@@ -2,11 +2,13 @@ package logdirs
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"log/slog"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -28,6 +30,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testkit/testtier"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
@@ -39,6 +42,10 @@ type ledger struct {
 	l   *storage.Log
 	// full makes every write fail for lack of space.
 	full atomic.Bool
+	// wrap replaces mem in the next start, unless it is nil.
+	wrap vfs.FS
+	// mayLose is true if the test checks the loss of the log itself.
+	mayLose bool
 	// inject may fail an operation. It may be nil.
 	inject func(errorfs.Op) error
 	logged bytes.Buffer
@@ -48,7 +55,7 @@ type ledger struct {
 	starts    int64
 }
 
-// stoppedClock gives the manifests of all ledgers the same names.
+// stoppedClock gives the files of all ledgers the same times.
 type stoppedClock struct {
 	clock.Clock
 	now time.Time
@@ -81,7 +88,7 @@ func newLedger(t *testing.T) *ledger {
 
 func (x *ledger) open() {
 	x.t.Helper()
-	o := dirsOptions(x.t, errorfs.Wrap(x.mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+	o := dirsOptions(x.t, errorfs.Wrap(cmp.Or(x.wrap, vfs.FS(x.mem)), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if x.full.Load() && (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.HasPrefix(op.Path, ledgerDir) {
 			return syscall.ENOSPC
 		}
@@ -96,7 +103,11 @@ func (x *ledger) open() {
 	x.starts++
 	o.Clock = stoppedClock{o.Clock, time.UnixMilli(testNow + 1000*x.starts)}
 	o.Logger = slog.New(slog.NewTextHandler(&x.logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	o.Lost = func(_ kafka.TopicPartition, loss storage.Loss) { x.t.Errorf("reported a loss: %s", loss.Reason) }
+	o.Lost = func(_ kafka.TopicPartition, loss storage.Loss) {
+		if !x.mayLose {
+			x.t.Errorf("reported a loss: %s", loss.Reason)
+		}
+	}
 	x.d = mustOpenDirs(x.t, o)
 	var err error
 	x.l, err = x.d.Create(part("t", 0), topicA, c, kafka.DirectoryUnassigned)
@@ -170,6 +181,15 @@ func (x *ledger) remove(suffixes ...string) {
 	}
 }
 
+// visit leaves the marks of Apache Kafka on a stopped directory. The manifest and the journal stay.
+func (x *ledger) visit() {
+	for _, name := range checkpoint.OffsetFiles {
+		offsets, err := checkpoint.ReadOffsets(x.mem, "/a/"+name)
+		mustSucceed(x.t, err, vfs.Replace(x.mem, "/a/"+name, offsets.Append(nil)))
+	}
+	mustSucceed(x.t, checkpoint.WriteCleanShutdown(x.mem, "/a", 2))
+}
+
 func (x *ledger) stop() { mustSucceed(x.t, x.d.Close(1)) }
 
 func (x *ledger) kill() { mustSucceed(x.t, x.l.Abandon(), x.d.unlock()) }
@@ -214,9 +234,11 @@ func (x *ledger) scrub() (err error) {
 	return errors.Join(err, x.d.CheckFiles())
 }
 
-func (x *ledger) findings() []verify.Finding {
-	report, err := verify.Partition(x.mem, ledgerDir)
-	own, ownErr := verify.LogDirectory(x.mem, "/a")
+func (x *ledger) findings() []verify.Defect {
+	files, err := verify.OpenLogDir(x.mem, "/a")
+	mustSucceed(x.t, err)
+	report, err := files.Partition(ledgerDir, math.MaxInt64)
+	own, ownErr := files.Files()
 	mustSucceed(x.t, err, ownErr)
 	return append(report.Findings, own...)
 }
@@ -235,13 +257,21 @@ func (x *ledger) wantHealed(want string) {
 	}
 }
 
+// used returns the length of a file without the zeros at the end of a manifest or a journal.
+func used(data []byte) int {
+	if end := bytes.LastIndex(data, []byte("\n\x00")); end > 0 && len(data)%4096 == 0 {
+		return end + 1
+	}
+	return len(data)
+}
+
 // damages return the new content of a file that is not empty, or nil to delete it.
 var damages = map[string]func(data []byte, versions [][]byte) []byte{
 	"early bit":  func(data []byte, _ [][]byte) []byte { data[min(8, len(data)-1)] ^= 1; return data },
-	"middle bit": func(data []byte, _ [][]byte) []byte { data[len(data)/2-1] ^= 2; return data },
-	"late bit":   func(data []byte, _ [][]byte) []byte { data[len(data)-3] ^= 0x10; return data },
+	"middle bit": func(data []byte, _ [][]byte) []byte { data[used(data)/2-1] ^= 2; return data },
+	"late bit":   func(data []byte, _ [][]byte) []byte { data[used(data)-3] ^= 0x10; return data },
 	"zeroed":     func(data []byte, _ [][]byte) []byte { clear(data); return data },
-	"halved":     func(data []byte, _ [][]byte) []byte { return data[:len(data)/2] },
+	"halved":     func(data []byte, _ [][]byte) []byte { return data[:used(data)/2] },
 	"emptied":    func(data []byte, _ [][]byte) []byte { return data[:0] },
 	"deleted":    func([]byte, [][]byte) []byte { return nil },
 	"older": func(data []byte, versions [][]byte) []byte {
@@ -336,12 +366,18 @@ func mustBeReported(path, kind string) bool {
 	if strings.HasSuffix(path, "offset-checkpoint") || strings.HasSuffix(path, "36"+logfile.Snapshot) {
 		return !absent
 	}
-	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, logfile.Deleted) && !strings.HasSuffix(path, sidecar.ProducerHistory.Suffix())
+	if strings.HasSuffix(path, sidecar.Journal.Name) {
+		return kind != "older"
+	}
+	if strings.HasSuffix(path, sidecar.Manifest.Name) { // The last edits of a shutdown are hints, so their loss looks like a torn write.
+		return kind != "older" && kind != "late bit"
+	}
+	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, sidecar.ProducerHistory.Suffix())
 }
 
 func TestRemovalOfManyFiles(t *testing.T) {
 	want := newLedger(t).observe()
-	for _, suffixes := range [][]string{{"index"}, {".snapshot"}, {"index", ".snapshot", "checkpoint"}, {"index", ".snapshot", sidecar.Manifest.Suffix()}} {
+	for _, suffixes := range [][]string{{"index"}, {".snapshot"}, {"index", ".snapshot", "checkpoint"}, {"index", ".snapshot", sidecar.Manifest.Name}} {
 		for _, full := range []bool{false, true} {
 			t.Run(fmt.Sprint(suffixes, " full disk ", full), func(t *testing.T) {
 				x := newLedger(t)
@@ -360,7 +396,6 @@ func TestRemovalOfManyFiles(t *testing.T) {
 	}
 }
 
-// TestScrubVerifiesInheritedIndexes removes the manifest, as Apache Kafka and earlier releases do.
 func TestScrubVerifiesInheritedIndexes(t *testing.T) {
 	want := newLedger(t).observe()
 	for _, suffix := range []string{"", logfile.Index, logfile.TimeIndex, logfile.TxnIndex} {
@@ -368,7 +403,7 @@ func TestScrubVerifiesInheritedIndexes(t *testing.T) {
 			t.Run(suffix+"/"+kind, func(t *testing.T) {
 				x := newLedger(t)
 				x.stop()
-				if x.remove(sidecar.Manifest.Suffix()); suffix != "" {
+				if x.visit(); suffix != "" {
 					x.damage(ledgerDir+"/"+logfile.Name(12, suffix), kind)
 				}
 				x.open()
@@ -469,23 +504,5 @@ func TestOlderSegmentIsRepaired(t *testing.T) {
 			x.repair(12, intact)
 			x.wantHealed(want)
 		})
-	}
-}
-
-func TestOlderManifestIsNoEvidence(t *testing.T) {
-	x, first := newLedger(t), ledgerDir+"/"+sidecar.Manifest.At(testNow+1000)
-	old := x.read(first)
-	x.compact()
-	x.stop()
-	x.remove(sidecar.Manifest.Suffix()) // as if another program had compacted the log
-	x.open()
-	x.stop()
-	for _, path := range append(x.files(), first) {
-		if strings.HasPrefix(path, ledgerDir) && strings.HasSuffix(path, sidecar.Manifest.Suffix()) {
-			overwriteFile(t, x.mem, path, string(old))
-		}
-	}
-	if x.open(); x.scrub() != nil || x.l.Corruptions().First() != nil {
-		t.Errorf("false alarm: %s", &x.logged)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/internal/manifest"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
@@ -181,13 +181,12 @@ type directory struct {
 
 	// writing serializes writes to the checkpoint files.
 	writing     sync.Mutex
-	manifest    *manifest.Manifest // revision of each file
-	written     map[string]uint64  // hash of each file's content
-	offsetsHash map[string]uint64  // hash of the offsets from which each file was generated
+	written     map[string]uint64 // hash of each file's content
+	offsetsHash map[string]uint64 // hash of the offsets from which each file was generated
 
 	// syncing lets concurrent callers share one fsync of the directory.
 	syncing groupSync
-	// shared is the file system for the fsyncs that all logs wait for, on the directory, the inventory and the write-ahead log. They count as
+	// shared is the file system for the fsyncs that all logs wait for, on the directory, the journal and the write-ahead log. They count as
 	// progress for sharedWait.
 	shared     vfs.FS
 	sharedWait watched.Wait
@@ -196,6 +195,10 @@ type directory struct {
 	wal *wal.WAL // nil if the directory failed at startup
 	// walCorrupt is true if a part of the write-ahead log was unreadable at startup. noLostWrites is set by AssumeNoLostWrites.
 	walCorrupt, noLostWrites bool
+
+	// journalFailed is true if the last write of the journal failed, and takenOver is true once takeOver has succeeded.
+	journal                  *journal.Journal
+	journalFailed, takenOver atomic.Bool
 
 	inventory *inventory // nil unless losses are detected
 	listedAt  time.Time  // the directory's modification time when findVanished last listed it
@@ -218,6 +221,9 @@ type logEntry struct {
 	failedOpens int
 	gone        bool // deleted, stray or moved
 	incomplete  bool // becomes a stray because it has lost records
+
+	// expected is what the journal expected of the manifest at startup, until the log is opened.
+	expected storage.ManifestExpectation
 
 	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
@@ -256,7 +262,7 @@ func Open(o Options) (*Dirs, error) {
 		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
 		dir.shared = watched.Wrap(o.FS, dir.disk, &dir.sharedWait)
 		dir.rollPace.NowMs = d.nowMs
-		dir.manifest = manifest.New(o.FS, where.Path)
+		dir.journal = journal.New(dir.shared, where.Path)
 		d.dirs = append(d.dirs, dir)
 		err := where.Err
 		if err == nil {
@@ -277,100 +283,6 @@ func Open(o Options) (*Dirs, error) {
 		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(failed, d.unlock()))
 	}
 	return d, nil
-}
-
-// duplicateError reports that two log directories contain the same partition.
-type duplicateError struct{ name, first, second string }
-
-func (e *duplicateError) Error() string {
-	p, _ := parseDirName(e.name)
-	return fmt.Sprintf("partition %s exists in both %s and %s; rename the older copy (from a failed disk that came back) to %s and restart the broker",
-		e.name, e.first, e.second, dirName(p, stray, kafka.ZeroUUID))
-}
-
-// scan reads the listing and the checkpoints of one log directory.
-func (d *Dirs) scan(dir *directory) error {
-	if err := d.lockDir(dir); err != nil {
-		return err
-	}
-	// The clean shutdown marker must be removed before anything in the directory changes (KAFKA-10471).
-	var err error
-	if dir.epoch, dir.clean, err = checkpoint.ReadCleanShutdown(d.o.FS, dir.Path); err != nil {
-		return err
-	}
-	if err := checkpoint.RemoveCleanShutdown(d.o.FS, dir.Path); err != nil {
-		return err
-	}
-	if err := d.openWAL(dir); err != nil {
-		return err
-	}
-	names, err := d.o.FS.List(dir.Path)
-	if err != nil {
-		return fmt.Errorf("list log directory %s: %w", dir.Path, err)
-	}
-	if dir.manifest, err = manifest.Read(d.o.FS, dir.Path, names); err != nil {
-		return err
-	}
-	recovery, err1 := d.readOffsets(dir, checkpoint.RecoveryPoint)
-	start, err2 := d.readOffsets(dir, checkpoint.LogStart)
-	high, err3 := d.readOffsets(dir, checkpoint.HighWatermark)
-	cleaned, err4 := d.readOffsets(dir, checkpoint.Cleaner)
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return err
-	}
-	if err := d.openInventory(dir, names, recovery, high); err != nil {
-		return err
-	}
-	dir.recallCorruptWAL(names)
-	d.Cleaner.load(dir, cleaned)
-	d.Retained.loadPurged(dir)
-	for _, name := range names {
-		p, kind := parseDirName(name)
-		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
-		_, e.hasStart = start[p]
-		if hw, ok := high[p]; ok {
-			e.high = hw
-		}
-		if err := d.place(e, kind); err != nil {
-			return err
-		}
-	}
-	d.Moves.checkCopies(dir)
-	d.dropStaleCheckpoints(dir, recovery, start, high)
-	return nil
-}
-
-// place registers a directory that scan found, according to its kind.
-func (d *Dirs) place(e *logEntry, kind dirKind) error {
-	switch kind {
-	case current:
-		if other := d.partitions[e.partition]; other != nil {
-			return &duplicateError{e.name, other.parent.Path, e.parent.Path}
-		}
-		d.partitions[e.partition] = e
-		e.parent.logs++
-		if inv := e.parent.inventory; inv != nil {
-			e.id.Store(inv.id(e.partition))
-		}
-	case future:
-		return d.Moves.load(e)
-	case deleting:
-		return d.Retained.load(e)
-	case stray:
-		d.Strays.load(e)
-	}
-	return nil
-}
-
-// readOffsets reads a checkpoint file of a directory. A corrupt file is treated as missing. The logs are then recovered from the beginning, start at
-// their first segment unless they are tiered, and get a high watermark once they have a leader.
-func (d *Dirs) readOffsets(dir *directory, name string) (checkpoint.Offsets, error) {
-	offsets, err := checkpoint.LoadOffsets(d.o.FS, d.o.FS.PathJoin(dir.Path, name), dir.manifest)
-	if errors.Is(err, checkpoint.ErrCorrupt) {
-		d.o.Logger.Warn("ignoring corrupt checkpoint file", "error", err)
-		return checkpoint.Offsets{}, nil
-	}
-	return offsets, err
 }
 
 // Get returns the log of a partition. On first use it opens the log, which includes recovery after an unclean shutdown. It returns ErrNoLog if the
@@ -423,7 +335,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 	path := d.o.FS.PathJoin(e.parent.Path, e.name)
 	lost, err := lostTopicID(d.o.FS, path, e.recordedTopicID())
 	if lost {
-		d.o.Logger.Info("restoring partition.metadata from the partition inventory", "path", path)
+		d.o.Logger.Info("restoring partition.metadata from the journal", "path", path)
 		err = e.parent.inventory.rewriteTopicID(path, e.recordedTopicID(), e.parent.noLostWrites)
 	}
 	if err != nil {
@@ -450,6 +362,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 		d.checkFsync(e.parent, err)
 		return nil, err
 	}
+	e.expected = storage.ManifestExpectation{}
 	d.verifyOpened(e, l)
 	if e.high != kafka.NoOffset {
 		l.SetHighWatermark(e.high)

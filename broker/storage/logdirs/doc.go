@@ -2,8 +2,8 @@
 // partition, and package storage, which implements one log and reports its events through storage.Owner.
 //
 // Dirs owns the current log of every partition. It places, opens, flushes and removes the logs, but never modifies the segments of an open log itself. It
-// also owns the files that belong to a log directory as a whole: the lock, the offset checkpoints, the clean shutdown marker, the partition inventory and
-// the write-ahead log. All other state has an owner with its own lock, which callers reach through a field of Dirs:
+// also owns the files that belong to a log directory as a whole: the lock, the offset checkpoints, the clean shutdown marker, the release marks, the journal
+// and the write-ahead log. All other state has an owner with its own lock, which callers reach through a field of Dirs:
 //
 //	Retained   the logs of deleted topics that can be restored, their holds, and the purges
 //	Strays     the partition directories that the broker keeps but does not serve

@@ -44,13 +44,11 @@ func (d *Dirs) checkWritable(dir *directory) error {
 	return nil
 }
 
-// unlock releases the locks on all directories, and closes their inventories.
+// unlock releases the locks on all directories, and closes their journals.
 func (d *Dirs) unlock() error {
 	var err error
 	for _, dir := range d.dirs {
-		if dir.inventory != nil {
-			dir.inventory.close()
-		}
+		dir.journal.Close()
 		if dir.lock != nil {
 			err = errors.Join(err, dir.lock.Close())
 			dir.lock = nil

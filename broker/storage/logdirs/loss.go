@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/internal/vfs"
@@ -16,20 +17,16 @@ import (
 
 // This file compares the partition directories with each log directory's inventory. storage.Open checks the files of one log.
 
-// openInventory reads the inventory of a directory. A directory that Apache Kafka or an earlier release wrote has none,
-// and then the checkpoints tell which partitions had records. names lists the directory.
-func (d *Dirs) openInventory(dir *directory, names []string, recovery, high checkpoint.Offsets) error {
+// openInventory takes the inventory from the journal. If the directory has none, the checkpoints tell which partitions had records. names lists the directory.
+func (d *Dirs) openInventory(dir *directory, names []string, recovery, high checkpoint.Offsets) {
 	if d.o.Lost == nil {
-		return nil
+		return
 	}
-	inv, existed, err := readInventory(dir.shared, dir.Path)
-	if err != nil {
-		return err
-	}
+	inv := newInventory(dir.shared, dir.journal)
 	for _, offsets := range []checkpoint.Offsets{recovery, high} {
 		for p, offset := range offsets {
-			if !existed && offset > 0 {
-				inv.entries[p], inv.stale = inventoryEntry{}, true
+			if _, listed := inv.get(p); !listed && !dir.journal.HasInventory && offset > 0 {
+				inv.add(p, journal.Log{})
 			}
 		}
 	}
@@ -47,8 +44,7 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 	}
 	inv.retainIDs(names)
 	dir.inventory = inv
-	d.inventoryWritten(dir, inv.start(d.o.Clock.Now().UnixNano()))
-	return nil
+	dir.journal.SetStart(journal.Start{Ns: d.o.Clock.Now().UnixNano()})
 }
 
 // tailOf returns the evidence that the checkpoints give about a lost log. It returns nil if they prove that the log was empty. high may be kafka.NoOffset.
@@ -63,7 +59,7 @@ func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
 // must be called before any log is opened.
 func (d *Dirs) AssumeNoLostWrites() {
 	for _, dir := range d.dirs {
-		if dir.noLostWrites = dir.inventory != nil && dir.inventory.wasRecovered; dir.noLostWrites {
+		if dir.noLostWrites = dir.inventory != nil && dir.inventory.previous.Recovered; dir.noLostWrites {
 			d.markRecovered(dir)
 		}
 	}
@@ -73,7 +69,8 @@ func (d *Dirs) AssumeNoLostWrites() {
 func (d *Dirs) markRecovered(dir *directory) {
 	waits := func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil }
 	if dir.inventory != nil && dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.list(waits)) == 0) {
-		d.inventoryWritten(dir, dir.inventory.markRecovered())
+		dir.journal.SetStart(journal.Start{Ns: dir.journal.Start().Ns, Recovered: true})
+		d.saveJournal(dir)
 	}
 }
 
@@ -99,22 +96,6 @@ func (d *Dirs) refreshCheckpoints(dir *directory) {
 	}
 }
 
-// inventoryWritten logs a failed write. The directory stays online, because retryInventories rewrites the whole file.
-func (d *Dirs) inventoryWritten(dir *directory, err error) {
-	if err != nil {
-		d.o.Logger.Warn("cannot write the partition inventory", "path", dir.Path, "error", err)
-	}
-}
-
-// retryInventories rewrites the inventories whose last write failed.
-func (d *Dirs) retryInventories() {
-	for _, dir := range d.dirs {
-		if dir.inventory != nil && dir.offline() == nil {
-			_ = dir.inventory.retry() // The first failure was logged.
-		}
-	}
-}
-
 // OfAnotherTopic reports whether both the inventory and partition.metadata assign a current log to a different topic. It
 // reads the file only if the inventory does, so it is cheap enough to call for every log at startup.
 func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
@@ -122,32 +103,34 @@ func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
 		if dir.ID != s.Directory || dir.inventory == nil || s.Future {
 			continue
 		}
-		if e, ok := dir.inventory.get(s.Partition); ok && !e.topic.IsZero() && e.topic != topic {
+		if e, ok := dir.inventory.get(s.Partition); ok && !e.Topic.IsZero() && e.Topic != topic {
 			id, err := d.TopicIDOf(s)
-			return err == nil && id == e.topic
+			return err == nil && id == e.Topic
 		}
 	}
 	return false
 }
 
 // listed returns the inventory entry of a partition, unless the entry belongs to another topic with the same name.
-func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (inventoryEntry, bool) {
+func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (journal.Log, bool) {
 	if dir.inventory == nil {
-		return inventoryEntry{}, false
+		return journal.Log{}, false
 	}
 	e, ok := dir.inventory.get(p)
-	return e, ok && (e.topic == topic || e.topic.IsZero())
+	return e, ok && (e.Topic == topic || e.Topic.IsZero())
 }
 
 // addToInventory adds a log that has a segment file to the inventory.
 func (d *Dirs) addToInventory(dir *directory, l *storage.Log) {
-	d.inventoryWritten(dir, dir.inventory.add(l.Partition(), inventoryEntry{l.TopicID(), metadataChangedNs(d.o.FS, l.Dir())}))
+	dir.inventory.add(l.Partition(), journal.Log{Topic: l.TopicID(), ChangedNs: metadataChangedNs(d.o.FS, l.Dir())})
+	d.saveJournal(dir)
 }
 
 // noteMetadataChanged updates the inventory after the broker itself has rewritten or fsynced a partition.metadata, which can change its inode.
 func (d *Dirs) noteMetadataChanged(e *logEntry, topic kafka.TopicID) {
 	changedNs := metadataChangedNs(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.partition.String()))
-	d.inventoryWritten(e.parent, e.parent.inventory.update(e.partition, inventoryEntry{topic, changedNs}))
+	e.parent.inventory.update(e.partition, journal.Log{Topic: topic, ChangedNs: changedNs})
+	d.saveJournal(e.parent)
 }
 
 // metadataChangedNs returns the inode change time of the partition.metadata in a directory, or 0 if it is unknown.
@@ -183,10 +166,10 @@ func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
 // checkpoints are several seconds old, so they cannot tell a recent backup from the original.
 func (d *Dirs) replaced(dir *directory, l *storage.Log) bool {
 	entry, ok := dir.listed(l.Partition(), l.TopicID())
-	if !ok || entry.changedNs == 0 || planted.Is(planted.TrustLostLog) {
+	if !ok || entry.ChangedNs == 0 || planted.Is(planted.TrustLostLog) {
 		return false
 	}
-	return entry.changedNs != metadataChangedNs(d.o.FS, l.Dir()) || l.RestoredNs() > dir.inventory.previousStartNs
+	return entry.ChangedNs != metadataChangedNs(d.o.FS, l.Dir()) || l.RestoredNs() > dir.inventory.previous.Ns
 }
 
 // Expected returns the loss to report if the broker has no log for a partition, or nil if the broker has never stored records for it. assigned is the
@@ -222,13 +205,22 @@ func (d *Dirs) OnlinePaths() (paths []string) {
 	return paths
 }
 
-// Forget removes a partition from the inventories, so that its absence is no longer a loss.
+// Forget removes a partition from the journals, so that its absence is no longer a loss.
 func (d *Dirs) Forget(p kafka.TopicPartition) {
 	for _, dir := range d.dirs {
-		if dir.inventory != nil && dir.offline() == nil {
-			d.inventoryWritten(dir, dir.inventory.remove(p))
-		}
+		d.forgetIn(dir, p)
 	}
+}
+
+func (d *Dirs) forgetIn(dir *directory, p kafka.TopicPartition) {
+	if dir.offline() != nil {
+		return
+	}
+	if dir.inventory != nil {
+		dir.inventory.remove(p)
+	}
+	dir.journal.Expect(p.String(), storage.ManifestExpectation{})
+	d.saveJournal(dir)
 }
 
 // ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.

@@ -246,9 +246,9 @@ func TestAMissingDirectoryIsExpected(t *testing.T) {
 	for name, stop := range map[string]func(*lossWatch){
 		"clean shutdown":           func(w *lossWatch) { w.stop(true) },
 		"kill before a checkpoint": func(w *lossWatch) { w.stop(false) },
-		"written by an earlier release": func(w *lossWatch) {
+		"the journal is lost too": func(w *lossWatch) {
 			w.stop(true)
-			w.must(os.Remove(filepath.Join(w.root, sidecar.Inventory.Name)))
+			w.must(os.Remove(filepath.Join(w.root, sidecar.Journal.Name)))
 		},
 	} {
 		w := newWatched(t)
@@ -358,25 +358,6 @@ func TestAProgramThatIgnoresTheSegmentListRemovesIt(t *testing.T) {
 	w.start()
 	if w.log(); len(w.losses) != 0 {
 		t.Error(w.losses)
-	}
-}
-
-func TestInventorySurvivesTornLinesAndStaysSmall(t *testing.T) {
-	dir := t.TempDir()
-	text := "start 5\nadd a-0 " + topicA.String() + " 7\nadd b-0 " + topicA.String() + " 8\nremove a-0\nadd c-0 qg"
-	if err := os.WriteFile(filepath.Join(dir, sidecar.Inventory.Name), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	inv, _, err := readInventory(vfs.Default, dir)
-	for i := 0; i < 2*inventorySlack && err == nil; i++ {
-		err = inv.add(part("d", 0), inventoryEntry{topicA, int64(i)})
-	}
-	if err != nil || inv.previousStartNs != 5 {
-		t.Fatal(err, inv.previousStartNs)
-	}
-	inv, _, err = readInventory(vfs.Default, dir)
-	if err != nil || len(inv.entries) != 2 || inv.entries[part("b", 0)].changedNs != 8 || inv.stale || inv.lines > inventorySlack+10 {
-		t.Errorf("entries %v in %d lines, stale %t, error %v", inv.entries, inv.lines, inv.stale, err)
 	}
 }
 

@@ -318,6 +318,7 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	m.deleter.addDir(e.parent, gone, 0, m.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	if e.parent != f.parent { // A later log of this partition in the old directory must not inherit the checkpoints.
 		m.logs.refreshCheckpoints(e.parent)
+		m.logs.forgetIn(e.parent, e.partition)
 	}
 	return moved, nil
 }
@@ -345,6 +346,8 @@ func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	e := &logEntry{
 		partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, hasStart: f.hasStart, high: f.high, clean: f.clean,
 	}
+	e.expected = f.expected // The log may still await its import.
+	m.logs.noteManifest(e, name, e.expected)
 	m.logs.makeCurrent(e, true)
 	return e, nil
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/kafka"
@@ -47,7 +48,7 @@ func parseDirName(name string) (kafka.TopicPartition, dirKind) {
 		break
 	}
 	dash := strings.LastIndexByte(name, '-')
-	if dash < 1 || name == nodedir.MetadataDir || wal.IsMark(name) || slices.Contains(knownMarks, name) {
+	if dash < 1 || name == nodedir.MetadataDir || wal.IsMark(name) || slices.Contains(journal.OwnMarks, name) || slices.Contains(obsoleteMarks, name) {
 		return kafka.TopicPartition{}, notPartition
 	}
 	n, err := strconv.ParseUint(name[dash+1:], 10, 31)

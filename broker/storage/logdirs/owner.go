@@ -14,11 +14,11 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, Disk: e.parent.disk, SharedWait: &e.parent.sharedWait, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
-		RollPace: &e.parent.rollPace,
-		// The controllers do not rely on a future log, but it needs a segment list for when it becomes current.
+		RollPace: &e.parent.rollPace, Manifest: e.expected, ManifestID: newManifestID(),
+		// The controllers do not rely on a future log, but it must know whether it is incomplete when it becomes current.
 		DetectLoss: d.o.Lost != nil,
 	}
-	owner := &logOwner{dirs: d, entry: e, topic: topic, inventoried: o.DetectLoss && !e.future}
+	owner := &logOwner{dirs: d, entry: e, name: e.name, topic: topic, inventoried: o.DetectLoss && !e.future}
 	if o.Owner = owner; owner.inventoried {
 		_, o.HadSegments = e.parent.listed(e.partition, topic)
 		o.HighWatermark, o.NoLostWrites = e.high, e.killed && e.parent.noLostWrites
@@ -33,6 +33,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 type logOwner struct {
 	dirs  *Dirs
 	entry *logEntry
+	name  string // of the partition directory
 	topic kafka.TopicID
 	// inventoried is true if the log belongs in the inventory, and its losses concern the controllers.
 	inventoried bool
@@ -56,6 +57,10 @@ func (o *logOwner) SegmentCreated(l *storage.Log) {
 	if o.inventoried {
 		o.dirs.addToInventory(o.entry.parent, l)
 	}
+}
+
+func (o *logOwner) ManifestCommitted(x storage.ManifestExpectation) {
+	o.dirs.noteManifest(o.entry, o.name, x)
 }
 
 func (o *logOwner) Lost(loss storage.Loss) {

@@ -5,31 +5,21 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/release"
 	"kvorum/internal/vfs"
 )
 
-func TestReleaseMarksSurviveRestartsUntilTheyAreLowered(t *testing.T) {
+func TestReleaseMarksStopTheLastReleaseFromTheFirstStart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
-	for _, step := range []struct {
-		required release.Release
-		lower    bool
-		marks    int
-	}{{release.Oldest, true, 0}, {release.Current, true, 2}, {release.Oldest, false, 2}, {release.Oldest, true, 0}} {
+	for range 2 {
 		d := mustOpenDirs(t, dirsOptions(t, vfs.Default, path))
-		if len(d.partitions) > 0 {
-			t.Errorf("a mark was opened as a partition: %v", d.partitions)
+		marks, _ := filepath.Glob(filepath.Join(path, "*DO-NOT-REMOVE+data-needs-a-release-after-0.10.0-*"))
+		if len(marks) != 2 || len(d.partitions) > 0 {
+			t.Errorf("got the marks %q and the partitions %v", marks, d.partitions)
 		}
-		if err := d.RequireRelease(step.required, "note", step.lower); err != nil {
-			t.Fatal(err)
-		}
-		if err := d.Close(1); err != nil {
-			t.Fatal(err)
-		}
-		if marks, _ := filepath.Glob(filepath.Join(path, "*DO-NOT-REMOVE*")); len(marks) != step.marks {
-			t.Fatalf("after %+v, the directory has the marks %q", step, marks)
-		}
+		mustSucceed(t, d.Close(1))
 	}
 }
 
@@ -42,7 +32,6 @@ func TestMarksOfPublishedReleasesAreRemoved(t *testing.T) {
 		mustSucceed(t, logfile.Write(vfs.Default, filepath.Join(path, name), nil))
 	}
 	d := mustOpenDirs(t, o)
-	mustSucceed(t, d.RequireRelease(release.Oldest, "", true))
 	mustSucceed(t, d.Close(1))
 	for _, name := range marks {
 		if _, err := vfs.Default.Stat(filepath.Join(path, name)); err == nil {
@@ -54,7 +43,7 @@ func TestMarksOfPublishedReleasesAreRemoved(t *testing.T) {
 func TestMarkOfALaterReleaseStopsThisOne(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "data")
 	o := dirsOptions(t, vfs.Default, path)
-	for _, name := range releaseMarks(release.Current + 1) {
+	for _, name := range journal.ReleaseMarks(release.Current) {
 		if err := logfile.Write(vfs.Default, filepath.Join(path, name), nil); err != nil {
 			t.Fatal(err)
 		}

@@ -28,6 +28,7 @@ func corruptPartition(t *testing.T, d *Dirs, fsys vfs.FS, closed bool) (kafka.To
 	}
 	d.checkpointAll("recovery-point-offset-checkpoint")
 	if closed {
+		mustSucceed(t, l.Close())
 		storagetest.RemoveManifest(t, fsys, l.Dir())
 		storagetest.Overwrite(t, fsys, "/a/ailing-0/partition.metadata", 0, 0xff)
 	} else {

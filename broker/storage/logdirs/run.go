@@ -39,7 +39,7 @@ func (d *Dirs) Run(ctx context.Context) {
 			d.retryPendingDirs()
 			d.retryFailedOpens(ctx)
 			d.findVanished()
-			d.retryInventories()
+			d.syncJournals()
 		})
 	})
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.Retained.maintain) }) // separate, because it waits for fsyncs
@@ -101,18 +101,22 @@ func (env *environment) pause(ctx context.Context, duration time.Duration) bool 
 	}
 }
 
-// recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean.
+// recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean. It also opens those that await their import,
+// because only the journal knows that their manifests are outdated.
 func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
 	defer d.markRecovered(dir)
-	if dir.clean {
-		return
-	}
-	todo := d.listAll(func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil })
+	todo := d.listAll(func(e *logEntry) bool {
+		return e.parent == dir && e.log.Load() == nil && (!dir.clean || dir.journal.Expectation(e.partition.String()).Import != 0)
+	})
 	if len(todo) == 0 {
 		return
 	}
 	from := d.o.Clock.Now()
-	d.o.Logger.Info("recovering logs after unclean shutdown", "path", dir.Path, "logs", len(todo))
+	if dir.clean {
+		d.o.Logger.Info("importing logs", "path", dir.Path, "logs", len(todo))
+	} else {
+		d.o.Logger.Info("recovering logs after unclean shutdown", "path", dir.Path, "logs", len(todo))
+	}
 	parallel(todo, d.tuning.Load().RecoveryThreads, func(e *logEntry) error {
 		if ctx.Err() == nil {
 			_, _ = d.open(e) // open logs any error.
@@ -221,7 +225,13 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 		if clean { // Every log with a segment file has been flushed.
 			dir.inventory.dropAllIDs()
 		}
-		d.inventoryWritten(dir, dir.inventory.sync())
+	}
+	dir.journal.SetClosed(epoch)
+	d.journalWritten(dir, d.ensureTakenOver(dir))
+	if failure := dir.journal.Rewrite(); failure != nil { // The next start relies on the edits if the shutdown is clean.
+		failure = dir.journal.Sync()
+		d.journalWritten(dir, failure)
+		clean = clean && failure == nil
 	}
 	if err == nil && clean && dir.offline() == nil {
 		err = checkpoint.WriteCleanShutdown(d.o.FS, dir.Path, epoch)

@@ -5,6 +5,7 @@ import (
 	iofs "io/fs"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -37,14 +38,14 @@ func (e *logEntry) recordedTopicID() kafka.TopicID {
 // commitTopicID implements storage.Owner.RecordTopicID.
 func (d *Dirs) commitTopicID(e *logEntry) (bool, error) {
 	r, dir := e.id.Load(), e.parent
-	if r == nil {
+	if r == nil || dir.journalFailed.Load() {
 		return false, nil
 	}
 	durable, err := dir.inventory.commitID(r, dir.sync)
 	if vfs.SyncFailed(err) {
 		return false, err
 	}
-	d.inventoryWritten(dir, err)
+	d.journalWritten(dir, err)
 	return durable, nil
 }
 
@@ -57,7 +58,8 @@ func (d *Dirs) dropTopicIDs(dir *directory, logs ...*logEntry) {
 	for i, e := range logs {
 		records[i] = e.id.Swap(nil)
 	}
-	d.inventoryWritten(dir, dir.inventory.dropIDs(records...))
+	dir.inventory.dropIDs(records...)
+	d.saveJournal(dir)
 }
 
 // hasSegmentFile reports whether a partition directory exists and has a segment file.
@@ -111,14 +113,8 @@ func restoreTopicID(fs vfs.FS, path string, recorded kafka.TopicID) error {
 func (inv *inventory) rewriteTopicID(path string, topic kafka.TopicID, noLostWrites bool) error {
 	p, isCurrent := PartitionOf(inv.fs.PathBase(path))
 	if _, listed := inv.get(p); listed && isCurrent && !noLostWrites {
-		if err := errors.Join(inv.update(p, inventoryEntry{topic: topic}), inv.retry()); err != nil {
-			return err
-		}
-		f, err := inv.fs.Open(inv.path)
-		if err == nil {
-			err = vfs.SyncAndClose(f, inv.path)
-		}
-		if err != nil {
+		inv.update(p, journal.Log{Topic: topic})
+		if err := inv.journal.Sync(); err != nil {
 			return err
 		}
 	}
@@ -152,7 +148,7 @@ func TopicIDsIn(fs vfs.FS, logDir string) *TopicIDs {
 	if _, clean, err := checkpoint.ReadCleanShutdown(fs, logDir); clean || err != nil {
 		return t
 	}
-	if inv, _, err := readInventory(fs, logDir); err == nil {
+	if inv, err := readInventory(fs, logDir); err == nil {
 		t.recorded = inv.ids
 	}
 	return t

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -29,18 +30,16 @@ func PersistTopicIDs(fs vfs.FS, logDir string, dryRun bool) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	inv, existed, err := readInventory(fs, logDir)
+	inv, err := readInventory(fs, logDir)
 	if err != nil {
 		return 0, err
 	}
-	defer inv.close()
-	inv.startNs, inv.recovered = inv.previousStartNs, inv.wasRecovered
 	if clean { // See openInventory.
 		inv.dropAllIDs()
 	}
 	s := &settling{dryRun: dryRun}
-	if err = inv.settleAll(logDir, nil, s); err == nil && existed && !dryRun {
-		err = inv.sync()
+	if err = inv.settleAll(logDir, nil, s); err == nil && inv.journal.HasInventory && !inv.journal.Foreign && !dryRun {
+		err = inv.journal.Sync()
 	}
 	return s.changed.Load(), err
 }
@@ -57,7 +56,7 @@ func (d *Dirs) settleClosedTopicIDs(dir *directory, logs []*logEntry) error {
 	return err
 }
 
-// settleAll settles the partition directories that are not in skip. If that succeeds, it removes all records from memory, and the caller must call sync.
+// settleAll settles the partition directories that are not in skip. If that succeeds, it removes all records, and the caller must sync the journal.
 func (inv *inventory) settleAll(logDir string, skip map[string]bool, s *settling) error {
 	names, err := inv.fs.List(logDir)
 	if err != nil {
@@ -136,8 +135,8 @@ func (inv *inventory) settle(logDir, name string, s *settling) error {
 		err = errors.Join(checkpoint.SyncTopicID(fs, path), vfs.SyncDir(fs, path))
 	}
 	// A different change time is evidence that another program has replaced the log.
-	if e, _ := inv.get(p); err == nil && kind == current && (e.changedNs == 0 || e.changedNs == before) {
-		err = inv.update(p, inventoryEntry{id, metadataChangedNs(fs, path)})
+	if e, _ := inv.get(p); err == nil && kind == current && (e.ChangedNs == 0 || e.ChangedNs == before) {
+		inv.update(p, journal.Log{Topic: id, ChangedNs: metadataChangedNs(fs, path)})
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -74,7 +75,8 @@ func TestASettledTopicIDIsNoLoss(t *testing.T) {
 			o.Lost = func(kafka.TopicPartition, storage.Loss) { losses++ }
 			d := mustOpenDirs(t, o)
 			l := appendSigned(t, d, p, topicA)
-			mustSucceed(t, d.dirs[0].inventory.update(p, inventoryEntry{topicA, 1}), l.Abandon(), d.unlock())
+			d.dirs[0].inventory.update(p, journal.Log{Topic: topicA, ChangedNs: 1})
+			mustSucceed(t, d.dirs[0].journal.Save(), l.Abandon(), d.unlock())
 			if lost {
 				mustSucceed(t, os.Truncate(l.Dir()+"/"+checkpoint.PartitionMetadata, 0))
 			}

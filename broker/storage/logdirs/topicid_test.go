@@ -15,6 +15,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
@@ -212,7 +213,7 @@ func TestRecordsKeepTheirTopicIDAfterACrash(t *testing.T) {
 // TestARecordedTopicIDDoesNotApply covers the directories that a record in the inventory must not be taken to describe.
 func TestARecordedTopicIDDoesNotApply(t *testing.T) {
 	const metadata = "/a/t-0/" + checkpoint.PartitionMetadata
-	inventory := "/a/" + sidecar.Inventory.Name
+	inventory := "/a/" + sidecar.Journal.Name
 	for name, c := range map[string]struct {
 		change func(t *testing.T, mem *pebblevfs.MemFS, d *Dirs)
 		want   kafka.TopicID
@@ -273,7 +274,7 @@ func TestPersistTopicIDs(t *testing.T) {
 	}
 	image := mem.CrashClone(pebblevfs.CrashCloneCfg{})
 	mustSucceed(t, checkpoint.CheckTopicID(image, "/a/t-0", topicA), checkpoint.CheckTopicID(image, "/a/t-1", topicA))
-	if inv, _, err := readInventory(image, "/a"); err != nil || len(inv.ids) != 0 || len(inv.entries) != 2 || inv.previousStartNs != d.dirs[0].inventory.startNs {
+	if inv, err := readInventory(image, "/a"); err != nil || len(inv.ids) != 0 || len(inv.all()) != 2 || inv.previous != d.dirs[0].journal.Start() {
 		t.Errorf("the inventory must lose only its topic IDs: %+v, %v", inv, err)
 	}
 }
@@ -285,7 +286,8 @@ func TestARestoredTopicIDIsNoLoss(t *testing.T) {
 	d := mustOpenDirs(t, o)
 	l := appendSigned(t, d, part("t", 0), topicA)
 	// The change time has a coarse resolution, so the test makes the recorded one differ from the change time of any new file.
-	mustSucceed(t, d.dirs[0].inventory.update(l.Partition(), inventoryEntry{topicA, 1}), l.Abandon(), d.unlock())
+	d.dirs[0].inventory.update(l.Partition(), journal.Log{Topic: topicA, ChangedNs: 1})
+	mustSucceed(t, d.dirs[0].journal.Save(), l.Abandon(), d.unlock())
 	mustSucceed(t, vfs.Default.Remove(l.Dir()+"/"+checkpoint.PartitionMetadata))
 	d = mustOpenDirs(t, o)
 	if l := mustGet(t, d, part("t", 0)); l.TopicID() != topicA || l.LogEnd() != 1 || d.Rebuilds() != 0 {
@@ -325,7 +327,7 @@ func TestFirstAppendWithAFailingInventory(t *testing.T) {
 	var failure error
 	var failures int
 	fsys, syncs := countOps(errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if failure != nil && op.Kind == failing && strings.Contains(op.Path, sidecar.Inventory.Name) {
+		if failure != nil && op.Kind == failing && strings.Contains(op.Path, sidecar.Journal.Name) {
 			failures++
 			return failure
 		}
@@ -338,7 +340,7 @@ func TestFirstAppendWithAFailingInventory(t *testing.T) {
 		t.Errorf("on a full disk: %d failed writes and %d fsyncs of partition.metadata, want 1 and 1", failures, syncs.Load())
 	}
 	failure = nil
-	d.retryInventories()
+	d.syncJournals()
 	if appendSigned(t, d, part("t", 1), topicA); syncs.Load() != 1 {
 		t.Error("the inventory is not used again after its retry")
 	}

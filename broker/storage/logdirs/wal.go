@@ -41,7 +41,7 @@ func (d *Dirs) openWAL(dir *directory) error {
 // recallCorruptWAL sets walCorrupt if the previous process may have set WAL files aside, and has stopped before it opened all logs.
 func (dir *directory) recallCorruptWAL(names []string) {
 	setAside := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, wal.SetAsidePrefix) })
-	dir.walCorrupt = dir.walCorrupt || setAside && dir.inventory != nil && !dir.inventory.wasRecovered
+	dir.walCorrupt = dir.walCorrupt || setAside && dir.inventory != nil && !dir.inventory.previous.Recovered
 }
 
 // flushNamed flushes the open log in a partition directory, and reports whether it succeeded.

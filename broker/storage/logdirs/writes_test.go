@@ -74,12 +74,12 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 	}
 }
 
-func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
+func TestRemovalsDoNotRetryAFailedJournalWrite(t *testing.T) {
 	var full bool
 	var failedWrites int
 	mem := pebblevfs.NewMem()
 	o := dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, sidecar.Inventory.Name) {
+		if full && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, sidecar.Journal.Name) {
 			failedWrites++
 			return syscall.ENOSPC
 		}
@@ -87,16 +87,18 @@ func TestRemovalsDoNotRetryAFailedInventoryWrite(t *testing.T) {
 	})), "/a")
 	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
 	d := mustOpenDirs(t, o)
-	for i := range 5 {
-		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 10, 0)
+	var all []kafka.TopicPartition
+	for i := range 20 {
+		all = append(all, part("t", i))
+		appendN(t, mustCreate(t, d, all[i]), 1, 1, 10, 0)
 	}
 	full = true
-	if err := d.Delete(part("t", 0), part("t", 1), part("t", 2), part("t", 3)); err != nil || failedWrites != 1 {
-		t.Errorf("%d failed writes, want 1 (%v)", failedWrites, err)
+	if err := d.Delete(all[1:]...); err != nil || failedWrites != 4 {
+		t.Errorf("%d failed writes, want one for the removals and one for each of three checkpoints (%v)", failedWrites, err)
 	}
 	full = false
-	d.retryInventories()
-	if inv, _, err := readInventory(mem, "/a"); err != nil || len(inv.entries) != 1 {
+	d.syncJournals()
+	if inv, err := readInventory(mem, "/a"); err != nil || len(inv.all()) != 1 {
 		t.Errorf("the inventory after the retry: %+v, %v", inv, err)
 	}
 	if err := d.Close(1); err != nil {

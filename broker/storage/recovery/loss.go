@@ -14,7 +14,7 @@ type Loaded struct {
 	// Gap is the offset from which the log is known to be incomplete, or kafka.NoOffset.
 	Gap kafka.Offset
 
-	// RecoveryPoint and HighWatermark come from the checkpoints, Listed from the segment list, and HadSegments from the log directory's inventory. The log has
+	// RecoveryPoint and HighWatermark come from the checkpoints, Listed from the manifest, and HadSegments from the log directory's journal. The log has
 	// durably reached each of them.
 	RecoveryPoint, HighWatermark kafka.Offset
 	Listed                       []kafka.Offset
@@ -36,17 +36,11 @@ func (l Loaded) Loss() string {
 	return ""
 }
 
-// LossBeforeStart is like Loaded.Loss for a log that ends before p.Start. proven is the offset below which the stored deletion state has a proof. A proven
-// offset is stored without a flush of the records below it, so their absence alone is no loss.
-func (p Plan) LossBeforeStart(end, proven kafka.Offset) string {
-	if proven >= p.Start {
+// LossBeforeStart is like Loaded.Loss for a log that ends before its start offset. proven is the offset below which the stored deletion state has a proof.
+// A proven offset is stored without a flush of the records below it, so their absence alone is no loss.
+func LossBeforeStart(start, end, proven kafka.Offset) string {
+	if proven >= start {
 		return ""
 	}
-	return fmt.Sprintf("the log ends at offset %d, before its log start offset %d", end, p.Start)
-}
-
-// LacksRemoteProducers reports whether a log has no producer snapshot with the state of its remote records, and so cannot tell their open transactions.
-// Only the snapshots up to offset trusted count.
-func (p Plan) LacksRemoteProducers(snapshots []kafka.Offset, trusted kafka.Offset) bool {
-	return p.RemotePrefix && !p.Presumed && (len(snapshots) == 0 || snapshots[0] > trusted)
+	return fmt.Sprintf("the log ends at offset %d, before its log start offset %d", end, start)
 }

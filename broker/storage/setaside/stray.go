@@ -4,14 +4,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"slices"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -32,10 +32,15 @@ func InspectStray(fs vfs.FS, a *storage.SetAside) error {
 	if a.TopicID, _, err = checkpoint.ReadTopicID(fs, a.Path); err != nil && !errors.Is(err, checkpoint.ErrCorrupt) {
 		return err
 	}
-	s.Tiered = len(sidecar.StartFile.Offsets(names)) > 0
-	s.Mirrored = slices.Contains(names, sidecar.MirrorMarker.Name)
-	if start, ok := storage.StoredStart(names); ok { // As when a log is opened, its deletion state takes precedence over the checkpoint.
-		a.StartOffset = start
+	m, err := importer.Peek(fs, a.Path, names)
+	if err != nil {
+		return err
+	}
+	_, startFile := m.Origin()
+	s.Tiered = m.Tiering() == manifest.Tiered || startFile != kafka.NoOffset
+	s.Mirrored = m.Mirrored()
+	if state, ok := m.Deletions(); ok { // As when a log is opened, its deletion state takes precedence over the checkpoint.
+		a.StartOffset = state.Start
 	}
 	bases := logfile.Offsets(names, logfile.Log)
 	if a.EndOffset = a.StartOffset; len(bases) > 0 {

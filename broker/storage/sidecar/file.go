@@ -50,10 +50,9 @@ type Format string
 
 // The formats.
 const (
-	// OffsetName needs no disk space to change, and cannot be torn.
-	OffsetName  Format = "Empty, with an offset in its name"
-	CheckedName Format = "Empty, with its state and a CRC in its name"
-	Empty       Format = "Empty"
+	// EditLog is the format of package editlog.
+	EditLog Format = "Checksummed edits"
+	Empty   Format = "Empty"
 	// SealedJSON and SealedLines end with the trailer of package textsum. SealedLines starts with a line that has the version, 0.
 	SealedJSON  Format = "JSON with a trailer"
 	SealedLines Format = "Lines with a trailer"
@@ -78,10 +77,7 @@ const (
 type Others string
 
 const (
-	// Remove applies to the names that end in .deleted. Those programs change a log without updating the file, and a stale file would be false evidence of
-	// a loss. They remove every file with that suffix when they open a log.
-	Remove Others = "Remove it"
-	// Ignore applies to files that stay true, or that are harmless when they are stale.
+	// Ignore applies to files that stay true, that are harmless when they are stale, or that an import discards.
 	Ignore Others = "Ignore it"
 	// Refuse applies to the files whose purpose is to stop earlier releases. Apache Kafka ignores them.
 	Refuse Others = "Earlier releases fail to start"
@@ -115,9 +111,6 @@ func (f *File) Matches(name string) bool {
 
 // Suffix returns the part of the name after the asterisk. f.Name must start with the asterisk.
 func (f *File) Suffix() string { return strings.TrimPrefix(f.Name, "*") }
-
-// Offsets returns the offsets from which At produces one of the names, in ascending order. f.Name must start with the asterisk.
-func (f *File) Offsets(names []string) []kafka.Offset { return logfile.Offsets(names, f.Suffix()) }
 
 // errMalformed means that a file without a trailer does not have the structure of its format, as after a truncation.
 var errMalformed = errors.New("file is corrupt")

@@ -1,9 +1,6 @@
 package sidecar
 
-import (
-	"math"
-	"slices"
-)
+import "slices"
 
 // All lists every kind of file, in the order of this table. docs/internals/formats/broker-files.md is generated from it.
 // docs/internals/formats/checksums.md covers the loss of the files that Apache Kafka also has.
@@ -22,68 +19,26 @@ func Find(name string) *File {
 	return nil
 }
 
-// Each MaxBytes is far above the largest valid file. For example, it allows 500,000 segments in a manifest, and as many copies in SetAsideAges.
+// Each MaxBytes is far above the largest valid file. For example, it allows 500,000 copies in SetAsideAges.
 
-// The files of a partition. Those whose names end in .deleted are in use, except for PatchSpool (see Remove).
+// The files of a partition.
 var (
 	Manifest = define(File{
-		Name: "*.manifest.deleted", Place: InPartition, Owner: "broker/storage/internal/manifest", Format: Checked, Write: Appended, MaxBytes: 256 << 20,
-		Purpose: "The sizes of sealed segments and the checksums of derived files. A log directory has one for its checkpoints, which other programs ignore.",
-		IfLost:  "The indexes are trusted until the scrubber has verified them. A segment that has lost its last batches can go undetected.",
-		Others:  Remove,
-	})
-	SegmentList = define(File{
-		Name: "00000000000000000000.segments.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Appended, MaxBytes: 1 << 31,
-		Purpose: "The segments that must exist, and the offset from which the log is known to be incomplete.",
-		IfLost:  "The list is written again, and the log counts as complete. A lost segment then looks like a gap from compaction until `kvorum cluster scrub`.",
-		Others:  Remove,
-	})
-	DeletionState = define(File{
-		Name: "*.deletions.deleted", Place: InPartition, Owner: "broker/storage", Format: CheckedName, Write: Renamed,
-		Purpose: "The log start offset, the proofs of its deletions, and the progress of compaction.",
-		IfLost:  "The log starts at its start file or its checkpoint, has no proofs, and counts as purged up to its cleaner checkpoint.",
-		Others:  Remove,
-	})
-	StartFile = define(File{
-		Name: "*.logstart.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Renamed,
-		Purpose: "The log start offset of a log that may have records in remote storage.",
-		IfLost:  "The offset is inferred from the other files. If the topic is not tiered, the log can start at its first segment, without its remote records.",
-		Others:  Remove,
-	})
-	RollMarker = define(File{
-		Name: "*.rolled.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Created,
-		Purpose: "The end of a rolled segment, until that segment is flushed.",
-		IfLost:  "If a power loss has shortened the segment, recovery takes the gap for the result of compaction.",
-		Others:  Remove,
-	})
-	CorruptionMarker = define(File{
-		Name: "*.corrupt.deleted", Place: InPartition, Owner: "broker/storage", Format: OffsetName, Write: Created,
-		Purpose: "The first offset of a corrupt range, until that range is repaired.",
-		IfLost:  "A read or the scrubber finds corrupt batches again. For missing batches, the marker may have been the only evidence.",
-		Others:  Remove,
+		Name: "kvorum-manifest", Place: InPartition, Owner: "broker/storage", Format: EditLog, Write: Appended,
+		Purpose: "The state of the log: its segments and their checksums, its start offset with the proofs, its legal gaps and its corrupt ranges.",
+		IfLost:  "The broker reads the batch headers, and writes a new manifest. If the offsets have a gap, the replica is incomplete, and is fetched again.",
+		Others:  Ignore,
 	})
 	PatchSpool = define(File{
-		Name: "*.patch.deleted", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
+		Name: "*.patch.tmp", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
 		Purpose: "The batches that a running repair has fetched.",
 		IfLost:  "The repair starts again. The broker removes the file when it opens the log.",
-		Others:  Remove,
-	})
-	TruncationMarker = define(File{
-		Name: "kvorum-truncation", Place: InPartition, Owner: "broker/storage", Format: SealedLines, Write: Replaced, MaxBytes: 4096,
-		Purpose: "The first batch that a truncation has removed, until the segment is flushed.",
-		IfLost:  "A power loss before the flush can bring back the truncated batches.",
 		Others:  Ignore,
 	})
 	ProducerHistory = define(File{
 		Name: "*.batches", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
 		Purpose: "The last five batches of each producer in a producer snapshot.",
 		IfLost:  "The broker reads the batch headers before the snapshot. A retry of an older batch can fail with OUT_OF_ORDER_SEQUENCE_NUMBER.",
-		Others:  Ignore,
-	})
-	MirrorMarker = define(File{
-		Name: "kvorum-mirrored", Place: InPartition, Owner: "broker/storage", Format: Empty, Write: Created,
-		Purpose: "The log may have the producer IDs of another cluster.",
-		IfLost:  "The file is created again in the next leader epoch or after a restart. Until then, an adoption of the log would not reset its producers.",
 		Others:  Ignore,
 	})
 	RetainedLog = define(File{
@@ -102,10 +57,10 @@ var (
 
 // The files of each log directory.
 var (
-	Inventory = define(File{
-		Name: "kvorum-partitions", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Unchecked, Write: Appended, MaxBytes: math.MaxInt64,
-		Purpose: "The partitions that have a segment file, and the topic IDs of the logs that were never flushed.",
-		IfLost:  "The checkpoints tell which partitions had records. Invalid lines are ignored. After a power loss, a log that was never flushed can become a stray.",
+	Journal = define(File{
+		Name: "kvorum-journal", Place: InLogDir, Owner: "broker/storage/logdirs", Format: EditLog, Write: Appended,
+		Purpose: "The logs that must exist, how recent their manifests and the checkpoints must be, and the topic IDs of the logs that were never flushed.",
+		IfLost:  "The checkpoints tell which partitions had records. After a power loss, a log that was never flushed can become a stray.",
 		Others:  Ignore,
 	})
 	PurgedTopics = define(File{
@@ -164,15 +119,9 @@ var (
 	})
 	ReleaseMark = define(File{
 		Name: "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-*", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Empty, Write: Created,
-		Purpose: "Stops the releases that lack a feature which the cluster uses.",
-		IfLost:  "Those releases can start on the directory, but the controllers reject their registration.",
+		Purpose: "Stops the releases that would change the logs without their manifests.",
+		IfLost:  "The broker creates the marks again at startup. If an earlier release has run by then, its logs are imported again.",
 		Others:  Refuse,
-	})
-	RequiredRelease = define(File{
-		Name: "kvorum-required-release", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Unchecked, Write: Replaced,
-		Purpose: "Tells the operator why the marks exist.",
-		IfLost:  "Nothing reads the file.",
-		Others:  Ignore,
 	})
 	WriteProbe = define(File{
 		Name: "kvorum-writable.tmp", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Empty, Write: Created,

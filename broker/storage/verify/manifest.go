@@ -3,12 +3,16 @@ package verify
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/editlog"
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/index"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/broker/storage/sidecar"
@@ -17,14 +21,44 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// LogDirectory checks the files that belong to a log directory itself. It writes nothing, and returns an error only for I/O failures.
-func LogDirectory(fs vfs.FS, dir string) ([]Finding, error) {
-	v, names, err := newVerifier(fs, dir)
+// LogDir verifies the files of one log directory. It can run on a directory that no broker has open.
+type LogDir struct {
+	fs      vfs.FS
+	path    string
+	journal *journal.Journal
+}
+
+// OpenLogDir reads the journal of a log directory.
+func OpenLogDir(fs vfs.FS, path string) (*LogDir, error) {
+	j, err := journal.Read(fs, path)
+	return &LogDir{fs, path, j}, err
+}
+
+// Files checks the files that belong to the log directory itself. It writes nothing, and returns an error only for I/O failures.
+func (d *LogDir) Files() ([]Defect, error) {
+	fs, dir := d.fs, d.path
+	names, err := fs.List(dir)
 	if err != nil {
 		return nil, err
 	}
+	slices.Sort(names)
+	v := &verifier{fs: fs, dir: dir}
+	marked := slices.ContainsFunc(names, sidecar.ReleaseMark.Matches)
+	if j := d.journal; j.Condition == editlog.Damaged || j.Condition == editlog.Absent && marked && !j.Foreign {
+		v.found(sidecar.Journal.Name, 0, kafka.NoOffset, errors.New("file is missing or corrupt"))
+	}
+	later, err := journal.Read(fs, dir) // A running broker removes a log from the journal before it renames the directory.
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(slices.Values(d.journal.Logs())) {
+		_, listed := later.Log(name)
+		if _, exists := slices.BinarySearch(names, name); listed && !exists && !d.journal.Foreign {
+			v.found(name, 0, kafka.NoOffset, errors.New("the partition directory is missing"))
+		}
+	}
 	for _, name := range checkpoint.OffsetFiles {
-		_, err := checkpoint.LoadOffsets(fs, fs.PathJoin(dir, name), v.manifest)
+		_, err := checkpoint.LoadOffsets(fs, fs.PathJoin(dir, name), d.journal.File)
 		if err := v.foundIfCorrupt(name, err); err != nil {
 			return nil, err
 		}
@@ -56,15 +90,43 @@ func (v *verifier) sealed(names []string, f *sidecar.File) error {
 	return nil
 }
 
-// newVerifier returns the verifier of a directory, and the sorted names of the directory's files.
-func newVerifier(fs vfs.FS, dir string) (*verifier, []string, error) {
-	names, err := fs.List(dir)
+// newVerifier returns the verifier of a partition directory, and the sorted names of the directory's files.
+func (d *LogDir) newVerifier(dir string, recoveryPoint kafka.Offset) (*verifier, []string, error) {
+	names, err := d.fs.List(dir)
 	if err != nil {
 		return nil, nil, err
 	}
 	slices.Sort(names)
-	m, err := manifest.Read(fs, dir, names)
-	return &verifier{fs: fs, dir: dir, manifest: m, open: map[kafka.ProducerID]bool{}}, names, err
+	name := d.fs.PathBase(dir)
+	_, known := d.journal.Log(name)
+	expected := d.journal.Expectation(name)
+	if d.journal.Foreign {
+		expected = manifest.Expectation{Import: math.MaxInt64}
+	}
+	m, err := importer.Load(importer.Source{
+		FS: d.fs, Dir: dir, Names: names, Expected: expected, Clean: recoveryPoint == math.MaxInt64, Known: known, Flushed: recoveryPoint > 0,
+	})
+	return &verifier{logDir: d, fs: d.fs, dir: dir, manifest: m, recoveryPoint: recoveryPoint, open: map[kafka.ProducerID]bool{}}, names, err
+}
+
+// stillTrue reports whether a condition also holds for the current manifest. A running broker may have changed the files since the manifest was read.
+func (v *verifier) stillTrue(condition func(*manifest.Manifest) bool) bool {
+	if !condition(v.manifest) {
+		return false
+	}
+	again, _, err := v.logDir.newVerifier(v.dir, v.recoveryPoint)
+	return err != nil || condition(again.manifest)
+}
+
+// checkGap reports a gap between two offsets that the manifest does not explain. A power loss can shorten a rolled segment, and recovery then ends the log there.
+func (v *verifier) checkGap(name string, position int64, from, to kafka.Offset) {
+	if to > from && v.stillTrue(func(m *manifest.Manifest) bool {
+		origin, _ := m.Origin()
+		state, _ := m.Deletions()
+		return origin == manifest.Own && to > max(m.SparseEnd(), state.Start) && !m.Has(manifest.Rolled, to)
+	}) {
+		v.found(name, position, from, fmt.Errorf("%w: offsets %d to %d are missing", batch.ErrCorrupt, from, to-1))
+	}
 }
 
 // foundIfCorrupt adds a finding for an error about the content of a checkpoint, and returns any other error.
@@ -83,6 +145,15 @@ func (v *verifier) partitionFiles(names []string) error {
 			v.found(name, 0, kafka.NoOffset, errors.New("file is missing"))
 		}
 	}
+	if v.stillTrue(func(m *manifest.Manifest) bool { origin, _ := m.Origin(); return origin == manifest.Lost }) {
+		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errors.New("file is missing, corrupt or older than the journal expects"))
+	}
+	for _, base := range v.manifest.All(manifest.Listed) {
+		name := logfile.Name(base, logfile.Log)
+		if _, err := v.fs.Stat(v.fs.PathJoin(v.dir, name)); err != nil && v.stillTrue(func(m *manifest.Manifest) bool { return m.Has(manifest.Listed, base) }) {
+			missing(name)
+		}
+	}
 	for i, base := range logfile.Offsets(names, logfile.Log) {
 		if i > 0 && v.manifest.HasSnapshot(base) {
 			missing(logfile.Name(base, logfile.Snapshot))
@@ -91,10 +162,10 @@ func (v *verifier) partitionFiles(names []string) error {
 	if closed, ok := v.manifest.Closed(v.end); ok && closed.HasSnapshot && len(logfile.Offsets(names, logfile.Snapshot)) == 0 {
 		missing(logfile.Name(v.end, logfile.Snapshot))
 	}
-	if v.hasRecorded && v.manifest.Revision(checkpoint.EpochsFile) > 0 {
+	if v.hasRecorded && checkpoint.Revision(v.manifest.File, checkpoint.EpochsFile) > 0 {
 		missing(checkpoint.EpochsFile)
 	}
-	_, err := checkpoint.LoadEpochs(v.fs, v.dir, v.manifest)
+	_, err := checkpoint.LoadEpochs(v.fs, v.dir, v.manifest.File)
 	if err := v.foundIfCorrupt(checkpoint.EpochsFile, err); err != nil {
 		return err
 	}
@@ -135,12 +206,10 @@ func (v *verifier) recorded(base kafka.Offset) error {
 
 // foundChanged reports a file that does not match a segment's entry, unless a running broker has replaced that entry concurrently.
 func (v *verifier) foundChanged(base kafka.Offset, e manifest.Segment, name string, cause error) {
-	if again, _, err := newVerifier(v.fs, v.dir); err == nil {
-		if now, _ := again.manifest.Segment(base); now != e {
-			return
-		}
+	if !v.stillTrue(func(m *manifest.Manifest) bool { now, _ := m.Segment(base); return now == e }) {
+		return
 	}
-	if path := v.fs.PathJoin(v.dir, name); !slices.ContainsFunc(v.report.Findings, func(f Finding) bool { return f.File == path }) {
+	if path := v.fs.PathJoin(v.dir, name); !slices.ContainsFunc(v.report.Findings, func(f Defect) bool { return f.File == path }) {
 		v.found(name, 0, kafka.NoOffset, cause)
 	}
 }

@@ -4,7 +4,6 @@ package verify
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"sort"
 	"strings"
@@ -19,8 +18,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// Finding is a problem in a file of a partition.
-type Finding struct {
+// Defect is a problem in a file of a partition.
+type Defect struct {
 	File     string
 	Position int64        // byte position in the file
 	Offset   kafka.Offset // base offset of the batch at Position, or NoOffset if unknown
@@ -28,7 +27,7 @@ type Finding struct {
 }
 
 // String formats the finding as one line of a report.
-func (f Finding) String() string {
+func (f Defect) String() string {
 	return fmt.Sprintf("%s: position %d, offset %d: %v", f.File, f.Position, f.Offset, f.Err)
 }
 
@@ -36,7 +35,7 @@ func (f Finding) String() string {
 type Report struct {
 	Segments, Batches, Records int64
 	Bytes                      int64
-	Findings                   []Finding
+	Findings                   []Defect
 }
 
 // maxFindings limits the size of a report. Further findings on a heavily corrupted disk add no information.
@@ -44,10 +43,13 @@ const maxFindings = 1000
 
 // verifier checks one partition directory without modifying it.
 type verifier struct {
+	logDir *LogDir
 	fs     vfs.FS
 	dir    string
 	report Report
 	end    kafka.Offset // end offset of the batches checked so far
+	// dense is true if the next segment must start at end, unless the manifest explains a gap.
+	dense bool
 	// recoveryPoint is the offset from which segments may never have been flushed.
 	recoveryPoint kafka.Offset
 
@@ -57,20 +59,17 @@ type verifier struct {
 	aborts      []kafka.Offset            // abort markers of the current segment
 }
 
-// Partition checks every batch, record, index, snapshot and checkpoint in a partition directory, and reports the problems that it finds. It writes
-// nothing, and can run on a directory that no broker has open. It returns an error only for I/O failures.
-func Partition(fs vfs.FS, dir string) (Report, error) {
-	return UncleanPartition(fs, dir, math.MaxInt64)
-}
-
-// UncleanPartition is like Partition for a log that was not shut down cleanly. The broker may not create the index files of a segment until it flushes
-// that segment, so the segments that start at or after the recovery point need none, unless the manifest shows that they were flushed.
-func UncleanPartition(fs vfs.FS, dir string, recoveryPoint kafka.Offset) (Report, error) {
-	v, names, err := newVerifier(fs, dir)
+// Partition checks every batch, record, index, snapshot and checkpoint in a partition directory, compares them with the manifest, and reports the problems
+// that it finds. It writes nothing, and returns an error only for I/O failures.
+//
+// recoveryPoint is math.MaxInt64 after a clean shutdown. The broker may not create the index files of a segment until it flushes that segment, so the segments
+// that start at or after the recovery point need none, unless the manifest shows that they were flushed.
+func (d *LogDir) Partition(dir string, recoveryPoint kafka.Offset) (Report, error) {
+	fs := d.fs
+	v, names, err := d.newVerifier(dir, recoveryPoint)
 	if err != nil {
 		return Report{}, err
 	}
-	v.recoveryPoint = recoveryPoint
 	for _, name := range names {
 		base, suffix, ok := logfile.Parse(name)
 		switch {
@@ -92,7 +91,7 @@ func UncleanPartition(fs vfs.FS, dir string, recoveryPoint kafka.Offset) (Report
 // found adds a finding, unless the report already has maxFindings.
 func (v *verifier) found(name string, position int64, at kafka.Offset, err error) {
 	if len(v.report.Findings) < maxFindings {
-		v.report.Findings = append(v.report.Findings, Finding{File: v.fs.PathJoin(v.dir, name), Position: position, Offset: at, Err: err})
+		v.report.Findings = append(v.report.Findings, Defect{File: v.fs.PathJoin(v.dir, name), Position: position, Offset: at, Err: err})
 	}
 }
 
@@ -131,6 +130,9 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 	}
 	w := batchscan.Batches(f, v.fs.PathJoin(v.dir, name))
 	var headers []batchscan.Header
+	if v.dense {
+		v.checkGap(name, 0, v.end, base)
+	}
 	next := max(base, v.end)
 	for position := int64(0); position < info.Size(); {
 		h, err := w.Next(position, info.Size())
@@ -139,11 +141,13 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 				return nil, err
 			}
 			v.found(name, position, kafka.NoOffset, err)
+			v.dense = false
 			return headers, nil
 		}
 		if h.Base < next {
 			v.found(name, position, h.Base, fmt.Errorf("%w: base offset is below the expected offset %d", batch.ErrCorrupt, next))
 		}
+		v.checkGap(name, position, next, h.Base)
 		if err := v.records(f, w, h); err != nil {
 			if !batchscan.IsCorrupt(err) && !errors.Is(err, batch.ErrTooLarge) {
 				return nil, err
@@ -154,7 +158,7 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 		position, next = h.End(), h.Last+1
 		v.report.Bytes += h.Size
 	}
-	v.end = next
+	v.end, v.dense = next, true
 	return headers, nil
 }
 

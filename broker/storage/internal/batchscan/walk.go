@@ -27,6 +27,9 @@ type Segment struct {
 	// Size is where the last batch must end, and End is above the offsets of all batches.
 	Size int64
 	End  kafka.Offset
+	// Dense is true if a gap that ends after SparseEnd is corruption. The cursor must then start at the end offset of the preceding batch.
+	Dense     bool
+	SparseEnd kafka.Offset
 	// Epochs may be nil.
 	Epochs Epochs
 	// Indexed reports whether the offset index or a checkpoint confirms a batch. It may be nil.
@@ -98,6 +101,8 @@ func (w *Walker) next(limit int64) (Header, batch.View, error) {
 	case err != nil:
 	case h.Last >= w.End:
 		err = BeyondEnd(w.Path, h, w.End)
+	case w.Dense && h.Base > max(w.Offset, w.SparseEnd):
+		err = s.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, but nothing explains the gap after offset %d", h.Base, w.Offset-1)
 	case h.Epoch != w.epoch && w.hasWrongEpoch(h):
 		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, expected %d", h.Epoch, w.Epochs.At(h.Base))
 	case h.Size > maxBuffered:

@@ -1,284 +1,244 @@
-// Package manifest stores what the other files of a partition directory or a log directory should contain (docs/internals/formats/checksums.md).
-// Packages storage and logdirs compare the files with it, and rebuild those that differ.
-//
-// A manifest is a list of entries, each with its own checksum. Entries are appended without an fsync, so any of them may be missing. An entry must
-// therefore stay true, or be harmless when it is outdated, until Rewrite has removed it. Rewrite changes the generation in the file's name, which the
-// checksums cover, so an older version of the file cannot bring the entry back.
+// Package manifest defines the state of one log as the entries of an edit log (docs/internals/formats/manifest.md). Package storage decides when an entry
+// changes and when it must be durable, and compares the other files with the entries.
 package manifest
 
 import (
-	"errors"
+	"encoding/hex"
 	"fmt"
-	"hash/crc32"
-	"io/fs"
-	"maps"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 
-	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
-// slack is how many obsolete lines the file may have, beyond one per entry, before Compact rewrites it.
-const slack = 64
+// Manifest is the manifest of one partition directory. It is safe for concurrent use.
+type Manifest struct{ *editlog.File }
 
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+// The keys of the entries that describe the log as a whole. The entries of single files have the file's name as their key.
+const (
+	topicKey      = "topic"
+	closedKey     = "closed"
+	deletionsKey  = "deletions"
+	tieringKey    = "tiering"
+	incompleteKey = "incomplete"
+	removedKey    = "removed"
+	sparseKey     = "sparse"
+	truncatedKey  = "truncated"
+	mirroredKey   = "mirrored"
+	originKey     = "origin"
+)
 
-// Manifest is the manifest of one directory. Changes stay in memory until Save or Rewrite. It is safe for concurrent use.
-type Manifest struct {
-	fs    vfs.FS
-	dir   string
-	first kafka.Offset // the generation of a new file
-
-	// writing is held during file I/O, and is acquired before mu.
-	writing     sync.Mutex
-	generations []kafka.Offset // of the files that may exist, ascending; the last one applies
-	size        int64
-	lines       int
-
-	mu      sync.Mutex
-	entries map[string]string // by file name
-	unsaved []string
-	retried bool // see Incomplete
+// Lasting reports whether an entry is kept when the rest of a manifest is discarded. Such an entry either cannot become outdated, or is evidence of a loss.
+func Lasting(key string) bool {
+	return key == topicKey || key == mirroredKey || key == incompleteKey || strings.HasPrefix(key, string(Corrupt))
 }
 
-// New returns an empty manifest without any file I/O.
-func New(fs vfs.FS, dir string) *Manifest { return &Manifest{fs: fs, dir: dir} }
-
-// Read reads the manifest of a directory that has the given files. It skips invalid lines.
-func Read(fs vfs.FS, dir string, names []string) (*Manifest, error) {
-	m := &Manifest{fs: fs, dir: dir, generations: sidecar.Manifest.Offsets(names)}
-	if len(m.generations) == 0 {
-		return m, nil
-	}
-	stored, err := m.read()
-	m.entries, m.size, m.lines = stored.entries, stored.size, stored.lines
-	return m, err
+// TopicID returns the copy of the ID in partition.metadata.
+func (m *Manifest) TopicID() (kafka.TopicID, bool) {
+	id, err := kafka.ParseUUID(m.Get(topicKey))
+	return id, err == nil && !id.IsZero()
 }
 
-// StartAt sets the generation of a new file to the time, so that it differs from the generations of a manifest that was removed. It reports whether a file
-// exists already. The manifest must not be shared yet.
-func (m *Manifest) StartAt(nowMs int64) (exists bool) {
-	m.first = kafka.Offset(max(nowMs, 0))
-	return len(m.generations) > 0
-}
+// SetTopicID records the ID in partition.metadata.
+func (m *Manifest) SetTopicID(id kafka.TopicID) { m.Hint(topicKey, id.String()) }
 
-// Create durably creates the file unless it exists. The manifest must not be shared yet.
-func (m *Manifest) Create() error {
-	if len(m.generations) > 0 {
-		return nil
-	}
-	if err := logfile.Write(m.fs, m.path(m.generation()), nil); err != nil {
-		return err
-	}
-	return vfs.SyncDir(m.fs, m.dir)
-}
+// Set is a set of offsets with one entry each.
+type Set string
 
-// content holds the valid entries of a file, and the size and number of its complete lines.
-type content struct {
-	entries map[string]string
-	size    int64
-	lines   int
-	damaged bool // A line is invalid or incomplete.
-}
+const (
+	// Listed has the base offsets of the segments that must exist: the active one, and those that have batches or await their repair.
+	Listed Set = "segment/"
+	// Rolled has the end offsets of the rolled segments that are not flushed yet.
+	Rolled Set = "rolled/"
+	// Corrupt has the first offset of each corrupt range.
+	Corrupt Set = "corrupt/"
+)
 
-func (m *Manifest) read() (content, error) {
-	generation := m.generation()
-	text, err := logfile.ReadChecked(m.fs, m.path(generation), sidecar.Manifest.MaxBytes)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return content{}, fmt.Errorf("read %s: %w", m.path(generation), err)
-	}
-	c := content{entries: map[string]string{}}
-	for line := range strings.Lines(string(text)) {
-		rest, complete := strings.CutSuffix(line, "\n")
-		if !complete {
-			c.damaged = true
-			break
-		}
-		c.size, c.lines = c.size+int64(len(line)), c.lines+1
-		if f := strings.SplitN(rest, " ", 3); len(f) == 3 && string(appendLine(nil, generation, f[1], f[2])) == line {
-			c.entries[f[1]] = f[2]
-		} else {
-			c.damaged = true
+func (s Set) key(at kafka.Offset) string { return string(s) + strconv.FormatInt(int64(at), 10) }
+
+// Add adds an offset to a set.
+func (m *Manifest) Add(s Set, at kafka.Offset) { m.Set(s.key(at), "1") }
+
+// Remove removes an offset from a set.
+func (m *Manifest) Remove(s Set, at kafka.Offset) { m.Delete(s.key(at)) }
+
+// Has reports whether a set has an offset.
+func (m *Manifest) Has(s Set, at kafka.Offset) bool { return m.Get(s.key(at)) != "" }
+
+// All returns the offsets of a set in ascending order.
+func (m *Manifest) All(s Set) (all []kafka.Offset) {
+	for _, text := range m.Keys(string(s)) {
+		if at, err := strconv.ParseInt(text, 10, 64); err == nil {
+			all = append(all, kafka.Offset(at))
 		}
 	}
-	return c, nil
+	slices.Sort(all)
+	return all
 }
 
-func appendLine(dst []byte, generation kafka.Offset, name, value string) []byte {
-	entry := name + " " + value
-	return fmt.Appendf(dst, "%08x %s\n", crc32.Update(uint32(generation), castagnoli, []byte(entry)), entry)
+// Deletions returns the log start offset with its proofs, and the progress of compaction. A log that has never lacked a record needs no such entry.
+func (m *Manifest) Deletions() (deletion.State, bool) {
+	data, _ := hex.DecodeString(m.Get(deletionsKey)) // ParseNote rejects what is left of a malformed value.
+	note, err := deletion.ParseNote(data)
+	return note.State, err == nil
 }
 
-func (m *Manifest) generation() kafka.Offset {
-	if len(m.generations) == 0 {
-		m.generations = []kafka.Offset{m.first}
-	}
-	return m.generations[len(m.generations)-1]
+// SetDeletions sets the result of Deletions.
+func (m *Manifest) SetDeletions(s deletion.State) {
+	m.Set(deletionsKey, hex.EncodeToString(deletion.Note{State: s}.Append(nil)))
 }
 
-func (m *Manifest) path(generation kafka.Offset) string {
-	return m.fs.PathJoin(m.dir, sidecar.Manifest.At(generation))
+// Tiering tells whether the records before the first segment may be in remote storage.
+type Tiering string
+
+const (
+	// Untiered logs start in their segments.
+	Untiered Tiering = ""
+	// Tiered logs may start before their first segment.
+	Tiered Tiering = "tiered"
+	// Presumed logs were imported with a start before their first segment, and wait for the metadata to tell why (see tier.Presumed).
+	Presumed Tiering = "presumed"
+)
+
+// Tiering returns the log's Tiering.
+func (m *Manifest) Tiering() Tiering { return Tiering(m.Get(tieringKey)) }
+
+// SetTiering sets the log's Tiering.
+func (m *Manifest) SetTiering(t Tiering) { m.Set(tieringKey, string(t)) }
+
+func (m *Manifest) offset(key string) (kafka.Offset, bool) {
+	n, ok := m.Numbers(key, 1)
+	return kafka.Offset(n[0]), ok
 }
 
-func (m *Manifest) get(name string) string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.entries[name]
-}
+// Incomplete returns the offset from which the log is known not to continue the partition's history, and whether there is one.
+func (m *Manifest) Incomplete() (kafka.Offset, bool) { return m.offset(incompleteKey) }
 
-func (m *Manifest) set(name, value string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.entries == nil {
-		m.entries = map[string]string{}
-	}
-	if m.entries[name] != value {
-		m.entries[name], m.unsaved = value, append(m.unsaved, name)
+// MarkIncomplete lowers the result of Incomplete to an offset. Calls must not overlap.
+func (m *Manifest) MarkIncomplete(at kafka.Offset) {
+	if old, ok := m.Incomplete(); !ok || at < old {
+		m.Set(incompleteKey, fmt.Sprint(int64(at)))
 	}
 }
 
-// Names returns the names of the files that have an entry, in no particular order.
-func (m *Manifest) Names() []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return slices.Collect(maps.Keys(m.entries))
+// MarkComplete undoes MarkIncomplete.
+func (m *Manifest) MarkComplete() { m.Delete(incompleteKey) }
+
+// RemovedEnd returns the base offset below which retention has removed the segments, or 0. A power loss can bring some of their files back.
+func (m *Manifest) RemovedEnd() kafka.Offset {
+	end, _ := m.offset(removedKey)
+	return end
 }
 
-// Delete removes the entry of a file. The entry stays on disk until the next Rewrite.
-func (m *Manifest) Delete(name string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	delete(m.entries, name)
+// SetRemovedEnd sets the result of RemovedEnd.
+func (m *Manifest) SetRemovedEnd(end kafka.Offset) { m.Set(removedKey, fmt.Sprint(int64(end))) }
+
+// DeleteRemovedEnd undoes SetRemovedEnd, so that the log can start again at a lower offset.
+func (m *Manifest) DeleteRemovedEnd() { m.Delete(removedKey) }
+
+// SparseEnd returns the offset up to which gaps are legal.
+func (m *Manifest) SparseEnd() kafka.Offset {
+	end, _ := m.offset(sparseKey)
+	return end
 }
 
-// encode returns the lines of the unsaved entries, or of all entries, and their names. They count as saved unless the caller passes them to retry.
-func (m *Manifest) encode(generation kafka.Offset, all bool) (text []byte, names []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if all {
-		m.unsaved = slices.Collect(maps.Keys(m.entries))
-	}
-	slices.Sort(m.unsaved)
-	for _, name := range slices.Compact(m.unsaved) {
-		if value, ok := m.entries[name]; ok {
-			text, names = appendLine(text, generation, name, value), append(names, name)
-		}
-	}
-	m.unsaved = nil
-	return text, names
+// SetSparseEnd sets the result of SparseEnd.
+func (m *Manifest) SetSparseEnd(end kafka.Offset) { m.Set(sparseKey, fmt.Sprint(int64(end))) }
+
+// HasTruncated reports whether a truncation has removed batches without an fsync of their segment.
+func (m *Manifest) HasTruncated() bool { return m.Get(truncatedKey) != "" }
+
+// Truncated returns the base offset and the leader epoch of the first of those batches.
+func (m *Manifest) Truncated() kafka.EpochOffset {
+	n, _ := m.Numbers(truncatedKey, 2)
+	return kafka.EpochOffset{Offset: kafka.Offset(n[0]), Epoch: kafka.LeaderEpoch(n[1])}
 }
 
-func (m *Manifest) retry(names []string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.unsaved, m.retried = append(m.unsaved, names...), true
+// SetTruncated sets the result of Truncated.
+func (m *Manifest) SetTruncated(b kafka.EpochOffset) {
+	m.Set(truncatedKey, fmt.Sprint(int64(b.Offset), int32(b.Epoch)))
 }
 
-// Incomplete reports whether a write has failed, and Save and Sync have not yet made its entries durable.
-func (m *Manifest) Incomplete() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.retried
+// DeleteTruncated undoes SetTruncated.
+func (m *Manifest) DeleteTruncated() { m.Delete(truncatedKey) }
+
+// Mirrored reports whether the log may have the producer IDs of another cluster.
+func (m *Manifest) Mirrored() bool { return m.Get(mirroredKey) != "" }
+
+// MarkMirrored sets the result of Mirrored.
+func (m *Manifest) MarkMirrored() { m.Set(mirroredKey, "1") }
+
+// Closed describes a log at a clean shutdown.
+type Closed struct {
+	End, HighWatermark kafka.Offset
+	// HasSnapshot is false if the log needed no producer snapshot.
+	HasSnapshot bool
 }
 
-// Save appends the changed entries to the file, without an fsync. If the disk is full, it leaves them to the next call.
-func (m *Manifest) Save() error {
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	text, names := m.encode(m.generation(), false)
-	if len(names) == 0 {
-		return nil
-	}
-	f, err := vfs.OpenReadWrite(m.fs, m.path(m.generation()))
-	if err == nil {
-		_, err = f.WriteAt(text, m.size)
-		err = errors.Join(err, f.Close())
-	}
-	if err == nil {
-		m.size, m.lines = m.size+int64(len(text)), m.lines+len(names)
-		return nil
-	}
-	if m.retry(names); vfs.Exhausted(err) {
-		return nil
-	}
-	return fmt.Errorf("write %s: %w", m.path(m.generation()), err)
+// Closed returns the entry of a clean shutdown at which the log had the given end offset.
+func (m *Manifest) Closed(end kafka.Offset) (Closed, bool) {
+	n, ok := m.Numbers(closedKey, 3)
+	c := Closed{End: kafka.Offset(n[0]), HighWatermark: kafka.Offset(n[1]), HasSnapshot: n[2] == 1}
+	return c, ok && c.End == end
 }
 
-// Sync fsyncs the entries that Save has written.
-func (m *Manifest) Sync() error {
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	path := m.path(m.generation())
-	f, err := vfs.OpenReadWrite(m.fs, path)
-	if err != nil {
-		return err
-	}
-	err = vfs.SyncAndClose(f, path)
-	if err == nil && m.Incomplete() { // After a failed Rewrite, the file is new.
-		err = vfs.SyncDir(m.fs, m.dir)
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.retried = m.retried && (err != nil || len(m.unsaved) > 0)
-	return err
+// SetClosed records a clean shutdown.
+func (m *Manifest) SetClosed(c Closed) {
+	m.Hint(closedKey, fmt.Sprint(int64(c.End), int64(c.HighWatermark), flag(c.HasSnapshot)))
 }
 
-// Rewrite durably removes the deleted and outdated entries from the disk. If the disk is full, it removes all entries, and Save writes them again.
-func (m *Manifest) Rewrite() error {
-	m.writing.Lock()
-	defer m.writing.Unlock()
-	if len(m.generations) == 0 { // There is no file.
-		return nil
+// DeleteClosed removes the entry of a clean shutdown.
+func (m *Manifest) DeleteClosed() { m.Delete(closedKey) }
+
+// Origin tells why a manifest does not describe its log fully yet. Opening the log completes the manifest, and then sets the origin to Own.
+type Origin int8
+
+const (
+	// Own means that the manifest is authoritative.
+	Own Origin = iota
+	// Foreign means that Apache Kafka or an early release wrote the log last, so that its files have no checksums.
+	Foreign
+	// Converted means that the entries come from the files of an earlier release, and that a file without a checksum must not be trusted.
+	Converted
+	// Lost means that the previous manifest was missing, corrupt or older than the journal expects.
+	Lost
+)
+
+// Origin returns the manifest's origin, and the offset in the name of a converted log's start file or kafka.NoOffset.
+func (m *Manifest) Origin() (_ Origin, startFile kafka.Offset) {
+	n, ok := m.Numbers(originKey, 2)
+	if !ok {
+		return Own, kafka.NoOffset
 	}
-	next := m.generation() + 1
-	text, names := m.encode(next, true)
-	m.generations, m.size, m.lines = append(m.generations, next), int64(len(text)), len(names)
-	failed := vfs.Replace(m.fs, m.path(next), text)
-	if failed != nil {
-		_ = m.fs.Remove(vfs.Temporary(m.path(next))) // The file may not exist.
-		m.size, m.lines = 0, 0
-		if m.retry(names); !vfs.Exhausted(failed) {
-			return fmt.Errorf("write %s: %w", m.path(next), failed)
-		}
-	}
-	for ; len(m.generations) > 1; m.generations = m.generations[1:] {
-		if err := m.fs.Remove(m.path(m.generations[0])); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	if failed != nil {
-		return vfs.SyncDir(m.fs, m.dir)
-	}
-	return nil
+	return Origin(n[0]), kafka.Offset(n[1])
 }
 
-// Compact calls Rewrite if most of the file is obsolete.
-func (m *Manifest) Compact() error {
-	m.writing.Lock()
-	m.mu.Lock()
-	obsolete := m.lines > 2*len(m.entries)+slack
-	m.mu.Unlock()
-	m.writing.Unlock()
-	if !obsolete {
-		return nil
+// SetOrigin sets the results of Origin.
+func (m *Manifest) SetOrigin(o Origin, startFile kafka.Offset) {
+	if o == Own {
+		m.Delete(originKey)
+		return
 	}
-	return m.Rewrite()
+	m.Set(originKey, fmt.Sprint(int(o), int64(startFile)))
 }
 
-// Check reads the file again, and rewrites it if it lacks an entry or has an invalid line.
-func (m *Manifest) Check() error {
-	m.writing.Lock()
-	stored, err := m.read()
-	m.writing.Unlock()
-	if err != nil {
-		return err
+// Expectation is what the journal of a log directory knows about the manifest of one log. The zero value expects nothing.
+type Expectation struct {
+	// Position is an edit that was durable. FirstSegment and LastSegment are the lowest and the highest listed base offsets then, or NoOffset.
+	editlog.Position
+	FirstSegment, LastSegment kafka.Offset
+	// Import is not 0 if another program has written the log, unless the manifest has that ID. The importer gives it to the manifest that it writes.
+	Import editlog.ID
+}
+
+// Expectation returns what a journal may expect of the manifest.
+func (m *Manifest) Expectation() Expectation {
+	x := Expectation{Position: m.Durable(), FirstSegment: kafka.NoOffset, LastSegment: kafka.NoOffset}
+	if listed := m.All(Listed); len(listed) > 0 {
+		x.FirstSegment, x.LastSegment = listed[0], listed[len(listed)-1]
 	}
-	if stored.damaged || slices.ContainsFunc(m.Names(), func(name string) bool { return stored.entries[name] != m.get(name) }) {
-		return m.Rewrite()
-	}
-	return m.Compact()
+	return x
 }

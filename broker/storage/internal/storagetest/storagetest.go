@@ -105,15 +105,10 @@ func ReadAll[S Slice](t testing.TB, l Log[S], maxBytes int) []byte {
 	return all
 }
 
-// RemoveManifest removes the manifest of a partition directory, as Apache Kafka and earlier releases do.
+// RemoveManifest removes the manifest of a partition directory. Without a journal, the log then looks like one that Apache Kafka wrote.
 func RemoveManifest(t testing.TB, fsys vfs.FS, dir string) {
 	t.Helper()
-	for _, name := range ListAll(t, fsys, dir) {
-		if !sidecar.Manifest.Matches(name) {
-			continue
-		}
-		if err := fsys.Remove(fsys.PathJoin(dir, name)); err != nil {
-			t.Fatal(err)
-		}
+	if err := (sidecar.Dir{FS: fsys, Path: dir}).RemoveDurably(sidecar.Manifest.Name); err != nil {
+		t.Fatal(err)
 	}
 }

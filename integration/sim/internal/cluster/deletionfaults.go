@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/network"
-	"kvorum/integration/sim/internal/powerloss"
 	"kvorum/integration/sim/internal/removals"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/retentionhold"
@@ -217,8 +216,8 @@ func (p *Replica) deleteRecords(to kafka.Offset) {
 	p.audit()
 }
 
-// damageStart raises a partition's entry in the log start offset checkpoint of a stopped broker. It sometimes removes the log's deletion state too, as an
-// earlier release does.
+// damageStart raises a partition's entry in the log start offset checkpoint of a stopped broker. It sometimes has the log imported too, as after a
+// visit by Apache Kafka, so that the checkpoint applies.
 func (b *Broker) damageStart(name kafka.TopicPartition, n int) {
 	c, ok := b.checkpoints[name]
 	if !ok || !b.has(name) || c.highWatermark <= c.start {
@@ -233,13 +232,7 @@ func (b *Broker) damageStart(name kafka.TopicPartition, n int) {
 		return
 	}
 	dir := "/" + name.String()
-	files, err := b.fs.List(dir)
-	must(err)
-	for _, file := range files {
-		if strings.HasSuffix(file, ".deletions.deleted") {
-			must(b.fs.Remove(b.fs.PathJoin(dir, file)))
-		}
-	}
-	powerloss.Sync(b.fs, dir)
+	must(sidecar.Dir{FS: b.fs, Path: dir}.RemoveDurably(sidecar.Manifest.Name))
+	delete(b.inventory, name)
 	delete(b.requested, name)
 }

@@ -107,7 +107,7 @@ func (b *broker) crash(event string, downSteps int) {
 		b.w.Event("crash during an expiration")
 	}
 	b.stopTasks()
-	if b.up() { // The model has no delay for this checkpoint, which matters only to a log without a start file.
+	if b.up() { // The model has no delay for this checkpoint, which matters only to a log without a manifest.
 		b.disk.logStart = b.log.LogStart()
 	}
 	b.revertCatalog()

@@ -2,11 +2,12 @@ package tiered
 
 import (
 	"fmt"
-	"strings"
 
 	"kvorum/broker/deletion"
 	remotecore "kvorum/broker/remote/core"
 	replica "kvorum/broker/replica/core"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/tier"
 	"kvorum/internal/kafka"
 )
 
@@ -77,7 +78,7 @@ func (b *broker) restorePrefix() {
 	}
 }
 
-// damageStart restarts a broker without its deletion state, as after an earlier release, and raises the offset in the name of its start file. The
+// damageStart restarts a broker without its manifest, as after Apache Kafka, and raises the offset in its checkpoint. The
 // guarantee covers one damaged node. Such a node also forgets leader epochs, so it cannot detect a follower that diverges below the new offset. Nor does it
 // upload the records below that offset. The fault avoids both cases.
 func (w *world) damageStart(b *broker, downSteps int) {
@@ -91,27 +92,13 @@ func (w *world) damageStart(b *broker, downSteps int) {
 		}
 		limit = min(limit, other.log.HighWatermark())
 	}
-	names, err := b.disk.fs.List(logDir)
-	w.must(err)
-	for _, name := range names {
-		if strings.Contains(name, ".logstart") && limit > from {
-			to := from + 1 + kafka.Offset(w.Rand.Int64N(int64(limit-from)))
-			b.crash("log start damaged", downSteps)
-			w.must(b.disk.fs.Rename(logDir+"/"+name, fmt.Sprintf("%s/%020d%s", logDir, to, name[20:])))
-			b.removeDeletionState()
-			b.start()
-		}
+	if b.log.Tiering().State() != tier.Tiered || limit <= from {
+		return
 	}
-}
-
-func (b *broker) removeDeletionState() {
-	names, err := b.disk.fs.List(logDir)
-	b.w.must(err)
-	for _, name := range names {
-		if strings.Contains(name, ".deletions") {
-			b.w.must(b.disk.fs.Remove(logDir + "/" + name))
-		}
-	}
+	b.crash("log start damaged", downSteps)
+	b.disk.logStart = from + 1 + kafka.Offset(w.Rand.Int64N(int64(limit-from)))
+	w.must(sidecar.Dir{FS: b.disk.fs, Path: logDir}.RemoveDurably(sidecar.Manifest.Name))
+	b.start()
 }
 
 // checkProofs checks that a replica's proofs cover only records that may be deleted.

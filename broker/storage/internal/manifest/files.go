@@ -4,10 +4,8 @@ import (
 	"encoding/base64"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
-	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
@@ -31,7 +29,7 @@ type Segment struct {
 
 // Segment returns the entry of a segment.
 func (m *Manifest) Segment(base kafka.Offset) (Segment, bool) {
-	n, ok := m.numbers(logfile.Name(base, logfile.Log), 11)
+	n, ok := m.Numbers(logfile.Name(base, logfile.Log), 11)
 	sum := func(i int) index.Sum { return index.Sum{Size: n[i], CRC: uint32(n[i+1])} }
 	return Segment{
 		Sealed: n[0] == 1, Size: n[1], Offsets: sum(2), Times: sum(4), Aborted: sum(6), Largest: index.TimeEntry{Timestamp: n[8], Offset: kafka.Offset(n[9])},
@@ -41,8 +39,29 @@ func (m *Manifest) Segment(base kafka.Offset) (Segment, bool) {
 
 // SetSegment sets the entry of a segment.
 func (m *Manifest) SetSegment(base kafka.Offset, s Segment) {
-	m.set(logfile.Name(base, logfile.Log), fmt.Sprint(flag(s.Sealed), s.Size, s.Offsets.Size, s.Offsets.CRC, s.Times.Size, s.Times.CRC,
+	set := m.Hint
+	if s.Sealed { // Everything but the size can be derived again.
+		set = m.Set
+	}
+	set(logfile.Name(base, logfile.Log), fmt.Sprint(flag(s.Sealed), s.Size, s.Offsets.Size, s.Offsets.CRC, s.Times.Size, s.Times.CRC,
 		s.Aborted.Size, s.Aborted.CRC, s.Largest.Timestamp, int64(s.Largest.Offset), flag(s.Inherited)))
+}
+
+// DeleteSegment removes the entry of a segment.
+func (m *Manifest) DeleteSegment(base kafka.Offset) { m.Delete(logfile.Name(base, logfile.Log)) }
+
+// DeleteChecksums removes the entries that describe the content of files.
+func (m *Manifest) DeleteChecksums() {
+	for _, key := range slices.Sorted(slices.Values(m.Keys(""))) {
+		if _, _, ofFile := logfile.Parse(key); ofFile || key == closedKey || strings.HasSuffix(key, "checkpoint") {
+			m.Delete(key)
+		}
+	}
+}
+
+// Described returns the offsets of the files with a suffix that have an entry, in ascending order.
+func (m *Manifest) Described(suffix string) []kafka.Offset {
+	return logfile.Offsets(m.Keys(""), suffix)
 }
 
 // CheckSize returns an error if the entry shows that a sealed segment does not have the given size.
@@ -56,23 +75,33 @@ func (s Segment) CheckSize(size int64) error {
 // maxOpen limits the open transactions in the entry of a snapshot.
 const maxOpen = 256
 
-// SetSnapshot records the checksum and the open transactions of the valid producer snapshot at an offset.
+// SetSnapshot records the checksum and the open transactions of the valid producer snapshot at an offset. It causes no fsync, so the entry of an earlier
+// snapshot must have been durably removed.
 func (m *Manifest) SetSnapshot(at kafka.Offset, data []byte) {
+	m.Hint(logfile.Name(at, logfile.Snapshot), describeSnapshot(data))
+}
+
+// StoreSnapshot is like SetSnapshot, but the next Sync makes the entry durable.
+func (m *Manifest) StoreSnapshot(at kafka.Offset, data []byte) {
+	m.Set(logfile.Name(at, logfile.Snapshot), describeSnapshot(data))
+}
+
+func describeSnapshot(data []byte) string {
 	value := fmt.Sprint(index.SumOf(data).CRC)
 	if open, count := producer.OnlyOpen(data); count <= maxOpen {
 		value += " " + base64.StdEncoding.EncodeToString(open)
 	}
-	m.set(logfile.Name(at, logfile.Snapshot), value)
+	return value
 }
 
 // HasSnapshot reports whether a snapshot has an entry.
 func (m *Manifest) HasSnapshot(at kafka.Offset) bool {
-	return m.get(logfile.Name(at, logfile.Snapshot)) != ""
+	return m.Get(logfile.Name(at, logfile.Snapshot)) != ""
 }
 
 // OpenTransactions returns the producers that have an open transaction in a snapshot. A tiered log cannot derive them for its first local segment.
 func (m *Manifest) OpenTransactions(at kafka.Offset) ([]producer.Entry, bool) {
-	fields := strings.Fields(m.get(logfile.Name(at, logfile.Snapshot)))
+	fields := strings.Fields(m.Get(logfile.Name(at, logfile.Snapshot)))
 	if len(fields) < 2 {
 		return nil, false
 	}
@@ -88,7 +117,7 @@ func (m *Manifest) ParseSnapshot(at kafka.Offset, data []byte) ([]producer.Entry
 
 // SetHistory records the checksum of a snapshot's history file.
 func (m *Manifest) SetHistory(at kafka.Offset, data []byte) {
-	m.set(sidecar.ProducerHistory.At(at), fmt.Sprint(index.SumOf(data).CRC))
+	m.Hint(sidecar.ProducerHistory.At(at), fmt.Sprint(index.SumOf(data).CRC))
 }
 
 // ParseHistory is like ParseSnapshot for a history file.
@@ -98,111 +127,16 @@ func (m *Manifest) ParseHistory(at kafka.Offset, data []byte) ([]producer.Entry,
 
 func (m *Manifest) parseProducers(name string, data []byte, parse func([]byte) ([]producer.Entry, error)) ([]producer.Entry, error) {
 	entries, err := parse(data)
-	if n, ok := m.numbers(name, 1); err == nil && ok && uint32(n[0]) != index.SumOf(data).CRC {
+	if n, ok := m.Numbers(name, 1); err == nil && ok && uint32(n[0]) != index.SumOf(data).CRC {
 		return nil, fmt.Errorf("%w: the content belongs to another snapshot", producer.ErrCorrupt)
 	}
 	return entries, err
 }
 
-// DeleteSnapshot is like Delete for a snapshot and its history file.
+// DeleteSnapshot removes the entries of a snapshot and its history file.
 func (m *Manifest) DeleteSnapshot(at kafka.Offset) {
 	m.Delete(logfile.Name(at, logfile.Snapshot))
 	m.Delete(sidecar.ProducerHistory.At(at))
-}
-
-// Revision returns a revision that a file has durably reached, or 0.
-func (m *Manifest) Revision(name string) textsum.Revision {
-	n, _ := m.numbers(name, 1)
-	return textsum.Revision(n[0])
-}
-
-// SetRevision records that a file has durably reached a revision.
-func (m *Manifest) SetRevision(name string, r textsum.Revision) { m.set(name, fmt.Sprint(r)) }
-
-// These entries describe the log and not one of its files.
-const (
-	topicEntry  = "topic"
-	closedEntry = "closed"
-)
-
-// TopicID returns the copy of the ID in partition.metadata.
-func (m *Manifest) TopicID() (kafka.TopicID, bool) {
-	id, err := kafka.ParseUUID(m.get(topicEntry))
-	return id, err == nil && !id.IsZero()
-}
-
-// SetTopicID records the ID in partition.metadata.
-func (m *Manifest) SetTopicID(id kafka.TopicID) { m.set(topicEntry, id.String()) }
-
-// Closed describes a log at a clean shutdown.
-type Closed struct {
-	End, HighWatermark kafka.Offset
-	// HasSnapshot is false if the log needed no producer snapshot.
-	HasSnapshot bool
-}
-
-// Closed returns the entry of a clean shutdown at which the log had the given end offset.
-func (m *Manifest) Closed(end kafka.Offset) (Closed, bool) {
-	n, ok := m.numbers(closedEntry, 3)
-	c := Closed{End: kafka.Offset(n[0]), HighWatermark: kafka.Offset(n[1]), HasSnapshot: n[2] == 1}
-	return c, ok && c.End == end
-}
-
-// SetClosed records a clean shutdown.
-func (m *Manifest) SetClosed(c Closed) {
-	m.set(closedEntry, fmt.Sprint(int64(c.End), int64(c.HighWatermark), flag(c.HasSnapshot)))
-}
-
-// DeleteClosed is like Delete for the entry of a clean shutdown.
-func (m *Manifest) DeleteClosed() { m.Delete(closedEntry) }
-
-// findingsEntry describes the disk of a log directory.
-const findingsEntry = "corruption"
-
-// Finding identifies a corrupt segment, and tells when it was first found.
-type Finding struct {
-	ID   uint32
-	AtMs int64
-}
-
-// Findings lists the latest corruption on a disk, oldest first. Unused elements are zero.
-type Findings [3]Finding
-
-// Findings returns the findings of a log directory.
-func (m *Manifest) Findings() (all Findings) {
-	n, _ := m.numbers(findingsEntry, 2*len(all))
-	for i := range all {
-		all[i] = Finding{ID: uint32(n[2*i]), AtMs: n[2*i+1]}
-	}
-	return all
-}
-
-// AddFinding replaces the oldest finding, unless the segment is already listed. Calls must not overlap.
-func (m *Manifest) AddFinding(added Finding) {
-	all := m.Findings()
-	if slices.ContainsFunc(all[:], func(f Finding) bool { return f.ID == added.ID }) {
-		return
-	}
-	var fields []string
-	for _, f := range append(all[1:], added) {
-		fields = append(fields, fmt.Sprint(f.ID, f.AtMs))
-	}
-	m.set(findingsEntry, strings.Join(fields, " "))
-}
-
-// numbers returns the first count fields of an entry. A later release may add fields.
-func (m *Manifest) numbers(name string, count int) (n []int64, ok bool) {
-	n, fields := make([]int64, count), strings.Fields(m.get(name))
-	if len(fields) < count {
-		return n, false
-	}
-	for i := range n {
-		var err error
-		if n[i], err = strconv.ParseInt(fields[i], 10, 64); err != nil {
-			return make([]int64, count), false
-		}
-	}
-	return n, true
 }
 
 func flag(b bool) int {
