@@ -239,7 +239,12 @@ func (f *fetchOp) buildResponse() {
 			s.markIdle(f.of[i], kafka.BrokerID(follower(f.req)), &f.results[i])
 			continue
 		}
-		f.put(f.of[i], f.partition(&f.in[i], &f.results[i]), &f.results[i].Records, f.results[i].Note)
+		r := &f.results[i]
+		p := f.partition(&f.in[i], r)
+		if follower(f.req) >= 0 && r.Records.Len() > 0 {
+			replicacore.SetSparseEnd(&f.res.UnknownTags, &p.UnknownTags, r.SparseEnd, f.in[i].Offset)
+		}
+		f.put(f.of[i], p, &r.Records, r.Note)
 	}
 	for _, r := range f.rejected {
 		f.put(r.of, emptyPartition(r.of.key.partition, r.code), nil, nil)

@@ -16,6 +16,7 @@ func (p *Partition) readForReplica(l *storage.Log, o *FetchOptions, in *FetchPar
 	if err != nil && errcode.CodeOf(err) != errcode.OffsetOutOfRange || r.Diverging.Epoch != kafka.NoEpoch {
 		return r, err
 	}
+	r.SparseEnd = l.Gaps().SparseEnd() // It rises before a gap can be read.
 	var lesson deletion.Lesson
 	if err == nil && in.Offset < r.HighWatermark && in.MaxBytes > 0 { // A replica that accepts no records is not catching up.
 		l.Deletions().RecordLaggingFetch(in.Offset, p.owner.nowMs())

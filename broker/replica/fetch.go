@@ -103,6 +103,8 @@ type FetchResult struct {
 	Download *core.Download
 	// Note is the leader's note for a follower or a repair copy, or nil. It is also set with OFFSET_OUT_OF_RANGE.
 	Note *deletion.Note
+	// SparseEnd is the offset up to which Records may have gaps. It is set for a follower or a repair copy.
+	SparseEnd kafka.Offset
 
 	partition *Partition
 	changes   uint64

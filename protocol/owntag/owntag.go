@@ -34,6 +34,9 @@ const (
 	RangeRead = 20018
 	// FlushTime is a field of a follower's request. It holds the milliseconds, in 4 bytes, that the follower needs to flush a response.
 	FlushTime = 20031
+	// SparseEnd is a field of a response to a follower. At the top level it is empty, and states that the leader explains the gaps in its records. In a
+	// partition, it holds the offset up to which gaps are legal, as 8 bytes. Without that field, the partition's records have no gap.
+	SparseEnd = 20070
 	// History is a field of a response for the metadata log. It holds the sender's historyid.History in JSON.
 	History = 20050
 )

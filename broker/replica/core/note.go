@@ -1,9 +1,12 @@
 package core
 
 import (
+	"encoding/binary"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
 	"kvorum/protocol"
 	"kvorum/protocol/owntag"
 )
@@ -23,4 +26,27 @@ func NoteIn(tags *kmsg.Tags) *deletion.Note {
 	}
 	n, _ := deletion.ParseNote(value)
 	return &n
+}
+
+// Gaps is what a leader says about the gaps in the records of a response.
+type Gaps struct {
+	// Known is false for Apache Kafka and release 0.10.0, whose gaps are all taken to be legal. Otherwise only those up to SparseEnd are.
+	Known     bool
+	SparseEnd kafka.Offset
+}
+
+// SetSparseEnd adds the leader's sparse end to the tagged fields of a Fetch response and of one of its partitions, whose records start at an offset.
+func SetSparseEnd(response, partition *kmsg.Tags, sparseEnd, from kafka.Offset) {
+	if response.Set(owntag.SparseEnd, nil); sparseEnd > from {
+		partition.Set(owntag.SparseEnd, binary.BigEndian.AppendUint64(nil, uint64(sparseEnd)))
+	}
+}
+
+// GapsIn returns what SetSparseEnd has added.
+func GapsIn(response, partition *kmsg.Tags) (g Gaps) {
+	_, g.Known = protocol.Tagged(response, owntag.SparseEnd)
+	if value, ok := protocol.Tagged(partition, owntag.SparseEnd); ok && len(value) >= 8 {
+		g.SparseEnd = kafka.Offset(binary.BigEndian.Uint64(value))
+	}
+	return g
 }

@@ -43,7 +43,13 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 	case d.Truncate:
 		err = l.TruncateTo(d.To)
 	case d.Append:
-		err = AppendCompacted(l, source, awaited, appendablePrefix(records, d.UpToEpoch), d.HighWatermark, nowMs)
+		records = appendablePrefix(records, d.UpToEpoch)
+		if d.Gaps.Known {
+			err = l.Gaps().Admit(records, d.Gaps.SparseEnd)
+		}
+		if err == nil {
+			err = AppendCompacted(l, source, awaited, records, d.HighWatermark, nowMs)
+		}
 	default:
 		err = l.Deletions().InheritCompaction(source, awaited, nil, d.HighWatermark)
 	}
@@ -92,6 +98,9 @@ func Append(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64)
 
 func appendBatches(l *storage.Log, records []byte, committed kafka.Offset, nowMs int64) error {
 	if err := l.Deletions().RecordLateEpochStart(records, committed); err != nil {
+		return err
+	}
+	if err := l.Gaps().Inherit(records, committed); err != nil {
 		return err
 	}
 	for len(records) > 0 {

@@ -65,7 +65,8 @@ func (f *fetcher) processResponse(ctx context.Context, response *kmsg.FetchRespo
 			case errcode.Code(p.ErrorCode) == errcode.OffsetOutOfRange:
 				outside = append(outside, outOfRange{l, core.NoteIn(&p.UnknownTags)})
 			default:
-				if f.processPartition(ctx, l, p); l.rejected(p.RecordBatches) && hasInvalidBatch(p.RecordBatches, l.sent().FetchRequest) {
+				gaps := core.GapsIn(&response.UnknownTags, &p.UnknownTags)
+				if f.processPartition(ctx, l, p, gaps); l.rejected(p.RecordBatches) && hasInvalidBatch(p.RecordBatches, l.sent().FetchRequest, gaps) {
 					reports = append(reports, f.corruptionReport(l, len(p.RecordBatches)))
 				}
 				if l.partition.Log().FlushDue() {
@@ -99,15 +100,15 @@ func (l *fetchState) rejected(records []byte) bool {
 	return len(records) > 0 && (l.failures > 0 || l.partition.Log().LogEnd() == l.sent().Offset)
 }
 
-// hasInvalidBatch reports whether fetched records are corrupt, out of order or from a later leader epoch. Apache Kafka may end them with a partial batch,
-// but never starts with one.
-func hasInvalidBatch(records []byte, sent core.FetchRequest) bool {
+// hasInvalidBatch reports whether fetched records are corrupt, out of order, from a later leader epoch or after an unexplained gap. Apache Kafka may end them
+// with a partial batch, but never starts with one.
+func hasInvalidBatch(records []byte, sent core.FetchRequest, gaps core.Gaps) bool {
 	next := sent.Offset
 	for v, err := range batch.All(records) {
 		if err != nil {
 			return next == sent.Offset || !errors.Is(err, batch.ErrShort)
 		}
-		if v.CheckCRC() != nil || v.BaseOffset() < next || v.Epoch() > sent.LeaderEpoch {
+		if v.CheckCRC() != nil || v.BaseOffset() < next || v.Epoch() > sent.LeaderEpoch || gaps.Known && v.BaseOffset() > max(next, gaps.SparseEnd) {
 			return true
 		}
 		next = v.EndOffset()
@@ -125,8 +126,9 @@ func (f *fetcher) corruptionReport(l *fetchState, bytes int) kmsg.Request {
 
 // processPartition passes one partition's response to its replica (AbstractFetcherThread.processFetchRequest in Apache Kafka). An error delays only
 // that partition.
-func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.FetchResponseTopicPartition) {
+func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.FetchResponseTopicPartition, gaps core.Gaps) {
 	a := ResponseOf(p)
+	a.Gaps = gaps
 	code := errcode.Code(p.ErrorCode)
 	if tier := l.partition.BootstrapTier(); tier != nil {
 		if reason := f.bootstrapReason(l, a, code == errcode.OffsetMovedToTieredStorage); reason != core.NoBootstrap {

@@ -14,6 +14,7 @@ import (
 // The epoch is checked first, because a diverged log that ends after this one must be truncated instead of restarted.
 func Check(l *storage.Log, offset kafka.Offset, lastEpoch kafka.LeaderEpoch) (a core.FetchResponse, ok bool) {
 	a = core.FetchResponse{Diverging: kafka.EpochOffset{Epoch: kafka.NoEpoch}, HighWatermark: l.HighWatermark(), LogStart: l.LogStart(), LogEnd: l.LogEnd()}
+	a.Gaps = core.Gaps{Known: true, SparseEnd: l.Gaps().SparseEnd()}
 	if lastEpoch != kafka.NoEpoch {
 		switch epoch, end := l.Epochs().End(lastEpoch); {
 		case epoch == kafka.NoEpoch || end == kafka.NoOffset:
