@@ -205,7 +205,7 @@ func TestNoIntactCopy(t *testing.T) {
 	for _, block := range manual.Read(t, "docs/operate/corruption.md").Section(t, "No intact copy") {
 		for _, c := range block.Commands {
 			id := regexp.MustCompile(`\b[0-9a-f]{16}\b`).FindString(out) // The previous command lists it.
-			out = f.Must(f.ctx, strings.NewReplacer("orders-0", p.String(), "ID", id).Replace(c.Line))
+			out = f.Must(f.ctx, strings.NewReplacer("orders-0", p.String(), "orders", to.name, "ID", id).Replace(c.Line))
 		}
 	}
 	p.records = slices.DeleteFunc(p.records, func(r record) bool { return from <= r.Offset && r.Offset <= last })

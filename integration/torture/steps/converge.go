@@ -37,9 +37,7 @@ func Converge(ctx context.Context, c *site.Cluster) error {
 		checkSetAside(c, h)
 		failures = append(failures, exportAndDelete(ctx, c, "partitions set-aside"))
 	}
-	if h.Mentions("cluster losses") {
-		failures = append(failures, attendLosses(ctx, c))
-	}
+	failures = append(failures, attendLosses(ctx, c, h))
 	for _, f := range h.All() {
 		if command := confirmation.FindString(f.Remedy); command != "" {
 			failures = append(failures, c.Run(ctx, "%s --yes", command).Err())

@@ -16,7 +16,10 @@ import (
 const UnexplainedLoss timeline.Check = "unexplained-loss"
 
 // attendLosses follows docs/operate/losses.md. It excuses nothing: the audit still requires every acknowledged record.
-func attendLosses(ctx context.Context, c *site.Cluster) error {
+func attendLosses(ctx context.Context, c *site.Cluster, h site.Health) error {
+	if !h.Mentions("loss-recorded") && !h.Mentions("awaiting-replicas") {
+		return nil
+	}
 	list := c.Run(ctx, "cluster losses list -o json")
 	var all []loss.Loss
 	if err := errors.Join(list.Err(), json.Unmarshal([]byte(list.Stdout), &all)); err != nil {

@@ -69,7 +69,10 @@ func (s step) thenHealthy(ctx context.Context, procedure func(step, context.Cont
 }
 
 func (s step) awaitHealthy(ctx context.Context) error {
-	return site.Retry(ctx, func() error { return s.Main.Health(ctx).Err() })
+	return site.Retry(ctx, func() error {
+		h := s.Main.Health(ctx)
+		return cmp.Or(attendLosses(ctx, s.Main, h), h.Err())
+	})
 }
 
 // restartOrder returns the dedicated controllers, and then the brokers.
