@@ -20,7 +20,9 @@ import (
 
 // reportingBroker starts a listener that responds to DescribeProblems with report. If report is nil the listener does
 // not know the request, like Apache Kafka and earlier releases.
-func reportingBroker(t *testing.T, id int32, report func(protocol.ProblemsQuery) ([]problem.Problem, error), relays ...protocol.ProblemRelays) cluster.BrokerInfo {
+func reportingBroker(
+	t *testing.T, id int32, report func(protocol.ProblemsQuery) ([]problem.Problem, error), relays ...protocol.ProblemRelays,
+) cluster.BrokerInfo {
 	t.Helper()
 	h := protocol.NewHandlers[listener.Handler](protocol.Broker)
 	if report != nil {

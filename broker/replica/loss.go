@@ -346,18 +346,18 @@ func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
 	}
 }
 
-// lossProblems has the text for each stage. Only an offline replica makes the cluster unhealthy by itself.
+// lossProblems has the text for each stage.
 var lossProblems = [...]problem.Problem{
 	lossHeld: {
 		Impact: "The replicas are offline until the controllers have removed this broker from the ISR and ELR.",
 		Remedy: "Make sure that a controller is active and reachable. The broker then registers again automatically.",
 	},
 	lossRecovering: {
-		Warning: true, Impact: "The replicas are out of sync until they have fetched the records from a leader.",
+		Case: problem.Refetching, Impact: "The replicas are out of sync until they have fetched the records from a leader.",
 		Remedy: "Check the broker's disk, and find out what removed the files.",
 	},
 	lossRetained: {
-		Warning: true, Impact: "The broker fetches the partitions again. The incomplete logs use disk space and may contain records that no leader has.",
+		Case: problem.Refetching, Impact: "The broker fetches the partitions again. The incomplete logs use disk space and may contain records that no leader has.",
 		Remedy: "When the replicas are in sync, see `kvorum partitions strays list`, and delete the incomplete logs that you no longer need.",
 	},
 }

@@ -124,7 +124,7 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 
 	p := w.ps.known(tp("a", 0))
 	w.publish(isr("a", 0, other), elect("a", 0, other))
-	if _, follows := p.NextFetch(); follows || w.ps.LossProblems()[0].Warning {
+	if _, follows := p.NextFetch(); follows || !w.ps.LossProblems()[0].Fails() {
 		t.Fatal("the replica is online before the broker has registered again")
 	}
 
@@ -133,7 +133,7 @@ func TestLeaderMissingFollowerRecordsGoesOffline(t *testing.T) {
 		t.Fatalf("follows %t from offset %d, want a fetch of the whole partition", follows, q.Offset)
 	}
 	w.publish(isr("a", 0, other, self))
-	if found := w.ps.LossProblems(); len(found) != 1 || !found[0].Warning || !strings.Contains(found[0].Remedy, "partitions strays") {
+	if found := w.ps.LossProblems(); len(found) != 1 || found[0].Fails() || !strings.Contains(found[0].Remedy, "partitions strays") {
 		t.Errorf("the retained log is not reported: %+v", found)
 	}
 }
