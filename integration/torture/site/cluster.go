@@ -38,7 +38,6 @@ type Cluster struct {
 	mu         sync.Mutex
 	nodes      []*Node
 	problems   []*Problem
-	suspended  bool     // see SuspendProblems
 	gaps       []string // see AllowGaps
 	forks      []string // see AllowForks
 	repaired   time.Time

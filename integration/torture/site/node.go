@@ -51,7 +51,7 @@ type Node struct {
 	// Damaged is true from a fault that harms the node's files or fills its disk until the next audit has ended. Only such a node may exit by itself,
 	// or need an operator.
 	Damaged atomic.Bool
-	// Witnesses maps a segment list or manifest to true if the damage of this round needs it intact, and to false if it is damaged.
+	// Witnesses has a key for each kind of file that this round has damaged, out of those that reveal each other's loss.
 	Witnesses sync.Map
 	// Leaving is true while the cluster may have removed the node. Health need not report its faults, and it may fail to start.
 	Leaving atomic.Bool

@@ -46,24 +46,9 @@ func (c *Cluster) Problems(at time.Time) (problems []Problem) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.problems {
-		if !c.suspended && at.Sub(p.since) > detectionTime && (p.Node == nil || slices.Contains(c.nodes, p.Node) && !p.Node.Leaving.Load()) {
+		if at.Sub(p.since) > detectionTime && (p.Node == nil || slices.Contains(c.nodes, p.Node) && !p.Node.Leaving.Load()) {
 			problems = append(problems, *p)
 		}
 	}
 	return problems
-}
-
-// SuspendProblems lets health overlook all problems. Their detection time starts again afterward.
-func (c *Cluster) SuspendProblems() (resume func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.suspended = true
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.suspended = false
-		for _, p := range c.problems {
-			p.since = time.Now()
-		}
-	}
 }

@@ -41,12 +41,13 @@ var (
 		regexp.MustCompile(`index$`),
 		regexp.MustCompile(`-checkpoint$`),
 		regexp.MustCompile(`/data2?/[^/]+-checkpoint$`),
-		regexp.MustCompile(`\.(snapshot|batches|metadata|(segments|manifest|deletions|logstart)\.deleted)$`),
+		regexp.MustCompile(`\.(snapshot|batches|metadata)$`),
+		regexp.MustCompile(`/kvorum-(manifest|journal)$`),
 		regexp.MustCompile(`/data2?/kvorum-`),
 		regexp.MustCompile(site.MetadataDir),
 	}
-	// definesStart matches the files with log start offsets, and captures the partition if there is only one.
-	definesStart = regexp.MustCompile(`/log-start-offset-checkpoint$|/([^/.]+)[^/]*/[^/]*\.(deletions|logstart)\.deleted$`)
+	// definesStart matches the file with a log start offset, and captures the partition.
+	definesStart = regexp.MustCompile(`/([^/.]+)[^/]*/kvorum-manifest$`)
 	// The guarantee excludes these files, and the deletion of the next ones.
 	neverDamaged = regexp.MustCompile(`(meta\.properties|recovery\.json|kvorum-reserve)$|kvorum-set-aside-`)
 	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
@@ -72,9 +73,7 @@ func (s step) corruptFiles(context.Context) error {
 }
 
 func (s step) corruptFamily(family *regexp.Regexp) error {
-	truncate, remove := s.sparingWitness(s.truncate, "manifest"), s.sparingWitness(deleteFile, "segments")
-	flip, zero := s.sparingWitness(s.flipBit, ""), s.sparingWitness(s.zeroPage, "")
-	n, damage := s.node, plan.Pick(s.rand, flip, flip, zero, truncate, remove, remove)
+	n, damage := s.node, s.sparingWitness(plan.Pick(s.rand, s.flipBit, s.flipBit, s.zeroPage, s.truncate, deleteFile, deleteFile))
 	var paths []string
 	n.WalkFiles(func(path string, info fs.FileInfo) {
 		if family.MatchString(path) && !neverDamaged.MatchString(path) && info.Size() > 0 {
@@ -85,29 +84,29 @@ func (s step) corruptFamily(family *regexp.Regexp) error {
 	paths = paths[:min(len(paths), plan.Pick(s.rand, 1, 5, len(paths), len(paths)))]
 	for _, path := range paths {
 		if match := definesStart.FindStringSubmatch(path); match != nil {
-			n.Cluster.AllowGaps(cmp.Or(match[1], site.AllPartitions))
+			n.Cluster.AllowGaps(match[1])
 		}
 	}
 	return s.damage(n, paths, damage)
 }
 
-var witnessFile = regexp.MustCompile(`\.(segments|manifest)\.deleted$`)
+// witnesses are the kinds of files that reveal each other's loss.
+var witnesses = []string{".log", "/kvorum-manifest", "/kvorum-journal"}
 
-// sparingWitness lets a round damage either a replica's segments or the witness, which is the only file that reveals this change of a segment. The guarantee
-// excludes the combination if compaction could explain the gap, and every topic can have such records from before the scrubber first saw it.
-func (s step) sparingWitness(change damage, witness string) damage {
+// sparingWitness lets a round damage any two kinds of witnesses on a node. The guarantee does not cover the damage of all three.
+func (s step) sparingWitness(change damage) damage {
 	return func(f *os.File, content []byte) (string, error) {
-		name, isSegment := witness, segmentFile.MatchString(f.Name())
-		if match := witnessFile.FindStringSubmatch(f.Name()); match != nil {
-			name = match[1]
-		} else if !isSegment {
+		own := slices.IndexFunc(witnesses, func(suffix string) bool { return strings.HasSuffix(f.Name(), suffix) })
+		if own < 0 {
 			return change(f, content)
 		}
-		partition, _, _ := strings.Cut(filepath.Base(filepath.Dir(f.Name())), ".")
-		if needed, _ := s.node.Witnesses.LoadOrStore(partition+"/"+name, isSegment); needed != isSegment {
-			return "", errSkipped
+		for other := range witnesses {
+			if _, damaged := s.node.Witnesses.Load(other); other != own && !damaged {
+				s.node.Witnesses.Store(own, true)
+				return change(f, content)
+			}
 		}
-		return change(f, content)
+		return "", errSkipped
 	}
 }
 

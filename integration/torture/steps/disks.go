@@ -56,8 +56,7 @@ func (s step) fillDisk(ctx context.Context) error {
 
 func (s step) losePower(ctx context.Context) error { return s.cutPower(ctx, s.node) }
 
-// blackout runs on a cluster without any flush config, and excuses no loss. It never shares a round with a downgrade, whose release may not flush by
-// default. A cluster that has opted out of flushing may lose all recent records.
+// blackout runs on a cluster without any flush config, and excuses no loss. A cluster that has opted out of flushing may lose all recent records.
 func (s step) blackout(ctx context.Context) error { return s.cutPower(ctx, s.Main.Nodes()...) }
 
 // cutPower cuts the network first, because a machine without power does not close its connections.

@@ -11,10 +11,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
-	"kvorum/integration/torture/age"
 	"kvorum/integration/torture/plan"
 	"kvorum/integration/torture/site"
 	"kvorum/internal/clock"
@@ -22,12 +22,8 @@ import (
 
 var restarts = []kind{
 	{plan.Kind{Name: "rolling-restart", Weight: 1, Longest: 1, Restarts: true}, step.rollingRestart},
-	{plan.Kind{Name: "downgrade", Class: plan.Exclusive, Weight: 5, Longest: 30, Excludes: needCurrentRelease}, inTurn(step.downgrade)},
+	{plan.Kind{Name: "downgrade", Class: plan.Exclusive, Weight: 5, Longest: 1}, inTurn(step.downgrade)},
 }
-
-// needCurrentRelease lists the steps whose checks rest on the deletion guarantee, or on a promotion's reset of the producers. It also lists those that
-// create topics, because the cluster has no replication config, and release 0.10.0 then creates one replica.
-var needCurrentRelease = []string{"retention", "trim", "recreate", "undelete", "mirror-pause", "mirror-outage", "mirror-promote", "mirror-failover"}
 
 // hasTime reports whether a procedure may start, or continue with another node. The rest of the round's time is for completing what has been started.
 func hasTime(ctx context.Context) bool {
@@ -124,86 +120,45 @@ func restartWith(n *site.Node, binary string, configs map[string]string) {
 	n.Configure(configs)
 }
 
-// downgrade rolls one node or all of them back to the earlier release, and forward again. If check-downgrade objects, it tries one broker anyway.
+// downgrade starts the earlier release on one broker, although check-downgrade objects. That release must exit, and leave the data to the current one.
 func (s step) downgrade(ctx context.Context) error {
 	if s.Previous == "" {
 		return errSkipped
 	}
-	// Under Apache Kafka's rules, the operator must retain tombstones for as long as a replica can be away.
-	const lag = "log.cleaner.min.compaction.lag.ms"
-	if err := cmp.Or(s.Main.Persist(ctx, "cluster config set %s=%d", lag, 3*age.Week.Milliseconds()), s.awaitHealthy(ctx)); err != nil {
+	if err := cmp.Or(s.awaitHealthy(ctx), s.awaitObjection(ctx)); err != nil {
 		return err
 	}
-	err := s.rollBackAndForth(ctx)
-	return cmp.Or(err, s.Main.Persist(ctx, "cluster config delete %s", lag))
-}
-
-func (s step) rollBackAndForth(ctx context.Context) error {
-	defer s.Main.SuspendProblems()() // The earlier release reports fewer of them.
-	check, err := s.checkDowngrade(ctx)
-	if err != nil {
-		return err
-	}
-	nodes := plan.Pick(s.rand, []*site.Node{s.node}, s.restartOrder())
-	if check.Status == unsafeDowngrade {
-		nodes = []*site.Node{plan.Pick(s.rand, s.Main.Brokers()...)}
-	}
-	var upgrades []func() error
-	refused := false
-	for _, n := range nodes {
-		configs := s.ReadProperties(filepath.Join(n.Dir, "server.properties"))
-		upgrade := func() { restartWith(n, s.Binary, configs) }
-		if err = s.inMaintenance(ctx, n, func() { refused = s.startPrevious(ctx, n, upgrade) }); err != nil || refused {
-			break
-		}
-		upgrades = append(upgrades, func() error { return s.inMaintenance(ctx, n, upgrade) })
-		if !hasTime(ctx) {
-			break
-		}
-	}
-	if err == nil {
-		err = cmp.Or(s.judgeRefusal(ctx, check, refused), s.hold(ctx, nodes[:len(upgrades)]))
-	}
-	for _, upgrade := range upgrades {
-		err = cmp.Or(err, upgrade())
-	}
-	return err
+	n := plan.Pick(s.rand, s.Main.Brokers()...)
+	configs := s.ReadProperties(filepath.Join(n.Dir, "server.properties"))
+	var notRefused error
+	err := s.inMaintenance(ctx, n, func() {
+		defer restartWith(n, s.Binary, configs)
+		s.startPrevious(ctx, n)
+		notRefused = awaitRefusal(ctx, n)
+	})
+	return cmp.Or(notRefused, err)
 }
 
 // unsafeDowngrade is the exit status with which check-downgrade reports a feature that the release lacks.
 const unsafeDowngrade = 2
 
-func (s step) checkDowngrade(ctx context.Context) (result site.Result, err error) {
+// awaitObjection repeats check-downgrade until it reports that a downgrade to the earlier release is not safe.
+func (s step) awaitObjection(ctx context.Context) error {
 	var previous struct{ Version string }
 	out, err := exec.Command(s.Previous, "version", "-o", "json").Output()
 	s.Must(cmp.Or(err, json.Unmarshal(out, &previous)))
-	err = site.Retry(ctx, func() error {
-		if result = s.Main.Run(ctx, "cluster features check-downgrade %s", previous.Version); result.Status == unsafeDowngrade || s.Predates(result) {
-			return nil
+	return site.Retry(ctx, func() error {
+		if result := s.Main.Run(ctx, "cluster features check-downgrade %s", previous.Version); result.Status != unsafeDowngrade {
+			return cmp.Or(result.Err(), fmt.Errorf("check-downgrade does not object to %s:\n%s", previous.Version, result.Stdout))
 		}
-		return result.Err()
-	})
-	return result, err
-}
-
-// judgeRefusal requires that check-downgrade has predicted the outcome, unless another step has changed the features in use since.
-func (s step) judgeRefusal(ctx context.Context, before site.Result, refused bool) error {
-	if s.Predates(before) || refused == (before.Status == unsafeDowngrade) {
 		return nil
-	}
-	if after, err := s.checkDowngrade(ctx); err != nil || after.Status != before.Status {
-		return err
-	}
-	return fmt.Errorf("check-downgrade exits with status %d, but the earlier release was refused: %t\n%s", before.Status, refused, before.Stdout)
+	})
 }
 
-var (
-	refusedRelease = regexp.MustCompile(`DO-NOT-REMOVE|UNSUPPORTED_VERSION`)
-	unknownConfig  = regexp.MustCompile(`line \d+: (?:unknown \w+ )?([\w.]+)`)
-)
+var unknownConfig = regexp.MustCompile(`line \d+: (?:unknown \w+ )?([\w.]+)`)
 
-// startPrevious waits until the earlier release either serves, or is refused. In that case, it installs the later one again.
-func (s step) startPrevious(ctx context.Context, n *site.Node, upgrade func()) (refused bool) {
+// startPrevious restarts a node with the earlier release, and without the configs that this release lacks.
+func (s step) startPrevious(ctx context.Context, n *site.Node) {
 	info, removed := exec.CommandContext(ctx, s.Previous, "storage", "info", "-c", "server.properties"), map[string]string{}
 	info.Dir = n.Dir
 	if out, err := info.CombinedOutput(); err != nil {
@@ -211,17 +166,17 @@ func (s step) startPrevious(ctx context.Context, n *site.Node, upgrade func()) (
 			removed[match[1]] = ""
 		}
 	}
-	n.Damaged.Store(true) // The node may exit, and its logs lack some checksums until they are scrubbed.
+	n.Damaged.Store(true) // Only a damaged node may exit by itself.
 	n.TakeRefusal()
 	restartWith(n, s.Previous, removed)
-	for clock.Sleep(ctx, 2*time.Second) {
-		if refusedRelease.MatchString(n.TakeRefusal()) {
-			upgrade()
-			return true
+}
+
+// awaitRefusal waits until a node has exited because of the release marks in its log directories.
+func awaitRefusal(ctx context.Context, n *site.Node) error {
+	return site.Retry(ctx, func() error {
+		if message := n.TakeRefusal(); !strings.Contains(message, "data-needs-a-release-after") {
+			return fmt.Errorf("the release marks have not stopped the earlier release on %v, whose last error is %q", n, message)
 		}
-		if h := s.Main.Health(ctx); h.Healthy && (n.Roles == site.Controller || slices.Contains(h.Brokers, n.ID)) {
-			break
-		}
-	}
-	return false
+		return nil
+	})
 }
