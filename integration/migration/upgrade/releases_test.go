@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -117,14 +118,39 @@ func (r *releaseCluster) transact(value string, end kgo.TransactionEndTry) {
 	r.NoError(client.EndTransaction(r.ctx, end))
 }
 
-// roll upgrades the controllers and then the brokers, one at a time, and writes after each.
+// roll upgrades the controllers and then the brokers, one at a time and under load.
 func (r *releaseCluster) roll() {
+	defer r.startLoad()()
 	for _, n := range r.Nodes {
 		n.Stop(r.t)
 		n.Binary = cluster.Binary(r.t)
 		n.Start(r.t)
 		r.AwaitHealthy(r.ctx)
 		r.write()
+	}
+}
+
+// startLoad produces small records without a pause. Stopping it waits until all of them are acknowledged.
+func (r *releaseCluster) startLoad() (stop func()) {
+	loading, cancel := context.WithCancel(r.ctx)
+	var producer sync.WaitGroup
+	var acked int
+	producer.Go(func() {
+		for ; loading.Err() == nil; acked++ {
+			record := kgo.StringRecord(fmt.Sprint("load-", acked))
+			r.history.Sent(string(record.Value))
+			if err := r.producer.ProduceSync(r.ctx, record).FirstErr(); err != nil {
+				r.t.Errorf("produce %s: %v", record.Value, err)
+				return
+			}
+			r.history.Acked(string(record.Value), history.Position{Partition: record.Partition, Offset: record.Offset})
+		}
+	})
+	return func() {
+		cancel()
+		producer.Wait()
+		r.t.Logf("the load has written %d records", acked)
+		r.written += acked
 	}
 }
 

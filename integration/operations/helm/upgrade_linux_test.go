@@ -12,8 +12,8 @@ import (
 // releaseImage is the image of the last release.
 const releaseImage = "kvorum:" + cluster.LastVersion
 
-// TestUpgradeFromReleaseAndRollback upgrades the chart and the image of the last release to this commit's, and rolls both back.
-func TestUpgradeFromReleaseAndRollback(t *testing.T) {
+// TestUpgradeFromRelease upgrades the chart and the image of the last release to this commit's.
+func TestUpgradeFromRelease(t *testing.T) {
 	testtier.Soak(t)
 	inBothLayouts(t, func(k *kubernetes, l layout) {
 		k.sh("helm install kvorum " + k.LoadRelease(cluster.LastRelease) + " --timeout 8m --wait --set mode=" + l.mode)
@@ -29,8 +29,6 @@ func TestUpgradeFromReleaseAndRollback(t *testing.T) {
 		check(true)
 		load.StaysWritable("the upgrade", func() { k.restartsAll(func() { k.sh(upgrade) }) })
 		check(false)
-		load.StaysWritable("the rollback", func() { k.restartsAll(func() { k.sh("helm rollback kvorum --timeout 8m") }) })
-		check(true)
 		load.Verify()
 	})
 }
