@@ -54,7 +54,7 @@ var features = []feature{
 		name: "log manifests", since: release.Current, refusal: byMark,
 		inUse:  func(Cluster) string { return "every broker converts its log directories when it first starts" },
 		effect: "changes the logs without their manifests",
-		remedy: "none for an upgraded broker; start the earlier release on empty log directories instead, and let it fetch its replicas",
+		remedy: "none in place; one broker-only node at a time can start the earlier release on empty log directories, and fetch its replicas again",
 	},
 }
 

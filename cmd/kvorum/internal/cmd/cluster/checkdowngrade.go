@@ -23,6 +23,7 @@ func checkDowngradeCommand() *cobra.Command {
 		ValidArgs: release.Earlier(),
 		Long: "List the features in use that an earlier release lacks, what that release would do, and how to stop\n" +
 			"using each feature. RELEASE is " + strings.Join(release.Earlier(), " or ") + ".\n\n" +
+			"Release 0.10.0 cannot open the log directories of an upgraded broker, so that downgrade is never safe.\n\n" +
 			"The command exits with status 0 if the downgrade is safe, and with status 2 if it is not. It reads\n" +
 			"the metadata log, which requires CLUSTER_ACTION on the cluster.",
 		Example: "  kvorum cluster features check-downgrade 0.10.0\n  kvorum cluster features check-downgrade 0.10.0 -o json",
@@ -39,11 +40,7 @@ func checkDowngradeCommand() *cobra.Command {
 				return err
 			}
 			if report.Safe && out.IsTable() {
-				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %[1]s is safe: the cluster uses no feature that %[1]s lacks.\n"+
-					"Start any stopped broker with the current release first, so that it removes the marks that refuse a downgrade.\n"+
-					"Also set log.flush.interval.messages=1, default.replication.factor and min.insync.replicas, because %[1]s has weaker defaults.\n"+
-					"With fewer than three brokers, lower the replication factors of the internal topics too.\n",
-					report.Release)
+				output.Fprintf(cmd.OutOrStdout(), "A downgrade to %[1]s is safe: the cluster uses no feature that %[1]s lacks.\n", report.Release)
 				return nil
 			}
 			if err := out.PrintTables(cmd, report, obstacleTables(report)...); err != nil || report.Safe {

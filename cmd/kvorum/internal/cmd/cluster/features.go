@@ -23,9 +23,9 @@ func featuresCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "features", Short: "Show, upgrade and downgrade feature levels", Args: cobra.NoArgs,
 		Long: "Show the finalized level of each feature, the highest level available, what blocks a higher level,\n" +
 			"and what the next levels add.\n\n" +
-			"Feature levels do not change during a rolling upgrade, so you can roll back to the previous release\n" +
-			"until you raise them with `kvorum cluster features upgrade`, or use a feature that it lacks.\n" +
-			"`kvorum cluster features check-downgrade` checks both.",
+			"Feature levels do not change during a rolling upgrade. Raise them afterward with\n" +
+			"`kvorum cluster features upgrade`. `kvorum cluster features check-downgrade` lists what prevents a\n" +
+			"return to the previous release.",
 		Example: "  kvorum cluster features\n  kvorum cluster features upgrade --dry-run\n  kvorum cluster features upgrade --execute",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
