@@ -16,8 +16,8 @@ type Loss struct {
 	Suspected bool
 	// Running is true if this process has already served the replica.
 	Running bool
-	// Tail is what the checkpoints show about the lost end of the log of the topic with the ID Topic. It is nil if the loss is only suspected, or if the log
-	// is known to have been empty. The log's owner sets both, because it has the checkpoints.
+	// Tail is what the checkpoints show about the lost end of the log of the topic with the ID Topic. It is nil if the files were only replaced, or if the
+	// log is known to have been empty. The log's owner sets both, because it has the checkpoints.
 	Tail  *loss.Tail
 	Topic kafka.TopicID
 }

@@ -150,7 +150,7 @@ func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
 	if e.killed && l.Loss() == nil && d.replaced(e.parent, l) {
 		l.SuspectLoss("another program replaced or modified the files after the broker was killed")
 	}
-	if e.killed && l.Loss() == nil && e.parent.walCorrupt && !e.parent.noLostWrites && l.Config().FlushMessages == 1 {
+	if l.Loss() == nil && e.lostWithWAL() && l.Config().FlushMessages == 1 {
 		l.SuspectLoss("the write-ahead log was corrupt after a power loss")
 	}
 	e.killed = false
@@ -160,6 +160,11 @@ func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
 	} else {
 		d.addToInventory(e.parent, l)
 	}
+}
+
+// lostWithWAL reports whether acknowledged records at the end of a log that is being opened may have been only in a corrupt write-ahead log.
+func (e *logEntry) lostWithWAL() bool {
+	return e.killed && e.parent.walCorrupt && !e.parent.noLostWrites
 }
 
 // replaced reports whether the files of a log are not the ones that the previous process wrote. After a kill the

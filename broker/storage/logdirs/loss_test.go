@@ -274,6 +274,25 @@ func TestAMissingDirectoryIsExpected(t *testing.T) {
 	}
 }
 
+func TestCheckpointsTellWhatAMissingDirectoryHad(t *testing.T) {
+	w, empty := newWatched(t), part("empty", 0)
+	w.stop(true)
+	w.start()
+	l := mustCreate(t, w.Dirs, empty)
+	appendN(t, l, 1, 1, 10, 0)
+	w.must(l.TruncateFullyAndStartAt(0))
+	w.stop(true)
+	w.must(os.RemoveAll(w.dir()))
+	w.must(os.RemoveAll(filepath.Join(w.root, empty.String())))
+	w.start()
+	if loss := w.Expected(watchedPartition, topicA, kafka.DirectoryUnassigned); loss.Tail == nil || loss.Tail.Committed != 40 || loss.Tail.Flushed != 40 {
+		t.Errorf("the evidence of a log with 40 records is %+v", loss.Tail)
+	}
+	if loss := w.Expected(empty, topicA, kafka.DirectoryUnassigned); loss != nil && loss.Tail != nil {
+		t.Errorf("an empty log has lost the tail %+v", loss.Tail)
+	}
+}
+
 func TestAnOlderCopyIsSuspectedAfterAKill(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("inode change times are read only on Linux")
@@ -295,7 +314,7 @@ func TestAnOlderCopyIsSuspectedAfterAKill(t *testing.T) {
 		time.Sleep(20 * time.Millisecond) // File times advance in ticks of up to 10 ms.
 		restore(w, backup)
 		w.start()
-		if w.log().LogEnd() != 40 || len(w.losses) != 1 || !w.losses[0].Suspected {
+		if w.log().LogEnd() != 40 || len(w.losses) != 1 || !w.losses[0].Suspected || w.losses[0].Tail != nil {
 			t.Errorf("%s: log end %d, losses %v", name, w.log().LogEnd(), w.losses)
 		}
 	}

@@ -64,7 +64,7 @@ func (o *logOwner) ManifestCommitted(x storage.ManifestExpectation) {
 }
 
 func (o *logOwner) Lost(loss storage.Loss) {
-	if e := o.entry; !loss.Suspected {
+	if e := o.entry; !loss.Suspected || e.lostWithWAL() {
 		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery)
 	}
 	if o.inventoried {

@@ -92,10 +92,11 @@ func TestCorruptWALIsSetAsideAndReportedAsALoss(t *testing.T) {
 	mem := f.mem.CrashClone(pebblevfs.CrashCloneCfg{})
 	storagetest.Overwrite(t, mem, "/a/kvorum-wal/"+mem.PathBase(storagetest.ListAll(t, mem, "/a/kvorum-wal")[0]), 100, 0xa5)
 	o := dirsOptions(t, mem, "/a")
-	o.Config, o.Lost = func(string) storage.LogConfig { return f.log.Config() }, func(kafka.TopicPartition, storage.Loss) {}
+	var reported storage.Loss
+	o.Config, o.Lost = func(string) storage.LogConfig { return f.log.Config() }, func(_ kafka.TopicPartition, loss storage.Loss) { reported = loss }
 	mustSucceed(t, mustOpenDirs(t, o).unlock()) // The broker is killed before it opens the log.
 	l := mustGet(t, mustOpenDirs(t, o), flushed)
-	if !bytes.Equal(storagetest.ReadAll(t, l, 1<<20), want) || l.Loss() == nil || storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), ".wal") == 0 {
+	if !bytes.Equal(storagetest.ReadAll(t, l, 1<<20), want) || reported.Tail == nil || storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), ".wal") == 0 {
 		t.Errorf("got log end offset %d, loss %v and the files %v", l.LogEnd(), l.Loss(), storagetest.ListAll(t, mem, "/a"))
 	}
 }
