@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/losses"
@@ -25,6 +26,8 @@ type Ledger struct {
 	save func() error
 	log  *slog.Logger
 	wake chan struct{} // capacity 1; signals a change to Run
+	// version counts the changes, and saved is a version that is durable.
+	version, saved atomic.Uint64
 
 	mu     sync.Mutex
 	losses map[loss.Key]loss.Loss
@@ -62,6 +65,9 @@ func (l *Ledger) Lines() (lines []string) {
 
 // Load merges stored lines into the ledger.
 func (l *Ledger) Load(lines []string) error {
+	if len(lines) == 0 {
+		return nil
+	}
 	defer l.changed()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,16 +103,22 @@ func (l *Ledger) merge(found loss.Loss) {
 	l.losses[found.Key] = found
 }
 
-// Save makes all changes durable, and reports whether it has succeeded.
+// Save makes all changes durable, and reports whether it has succeeded. Without a change it does no I/O, so a full or stalled disk delays no caller.
 func (l *Ledger) Save() bool {
-	err := l.save()
-	if err != nil {
-		l.log.Error("cannot store the known losses", "error", err)
+	version := l.version.Load()
+	if l.saved.Load() == version {
+		return true
 	}
-	return err == nil
+	if err := l.save(); err != nil {
+		l.log.Error("cannot store the known losses", "error", err)
+		return false
+	}
+	l.saved.Store(version) // If this overwrites a later version, the next call saves again.
+	return true
 }
 
 func (l *Ledger) changed() {
+	l.version.Add(1)
 	select {
 	case l.wake <- struct{}{}:
 	default: // a wakeup is already pending

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,6 +79,16 @@ func TestBrokerKeepsOnlyTheLostTailThatNoControllerHasSeen(t *testing.T) {
 				t.Errorf("after a restart, the evidence is %+v and the kept losses are %q", tail, kept)
 			}
 		})
+	}
+}
+
+func TestFullDiskFailsOnlyTheSaveOfAChange(t *testing.T) {
+	l := New(func() error { return syscall.ENOSPC }, slog.New(slog.DiscardHandler))
+	if l.Observe(self, &image.Partition{Leader: self}, elected); l.Load(nil) != nil || !l.Save() {
+		t.Error("a ledger without a change needs the disk")
+	}
+	if l.NoteTail(partition, loss.UnknownTail); l.Save() {
+		t.Error("a change counts as durable")
 	}
 }
 
