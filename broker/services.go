@@ -33,6 +33,7 @@ import (
 	"kvorum/broker/share"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/telemetry"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -122,7 +123,7 @@ func (b *Broker) openServices() {
 		Leaders: b.leaders, Logger: b.logger.With("component", "groups"),
 	})
 	b.producerIDs = producerid.New(producerid.Config{
-		AllocateBlock: b.allocateProducerIDs, FS: vfs.Default, Dir: node.MetadataLogDir, Logger: b.logger,
+		AllocateBlock: b.allocateProducerIDs, Reserve: b.dirs.Values(sidecar.ProducerIDs), Logger: b.logger,
 	})
 	b.transactions = b.newTransactions()
 	b.stateLogs = map[string]*statelog.Runtime{
@@ -227,7 +228,10 @@ func (b *Broker) openDirs(owner *logOwner) error {
 			return b.scheduler.Wait(ctx, backgroundcore.Compaction, bytes)
 		},
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return b.dirs.ImportMetadataDir(node.MetadataLogDir)
 }
 
 // errNoDirectory stops a broker that has no online log directory left.

@@ -18,11 +18,11 @@ import (
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/remote/replicatier"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
-	"kvorum/internal/vfs"
 	"kvorum/listener/quota"
 	"kvorum/protocol/loss"
 )
@@ -68,7 +68,7 @@ func (b *Broker) openTiering() error {
 		DeleteLocal: b.dirs.Retention.DeleteVerified,
 		Interval:    own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota), Scheduler: b.scheduler,
-		FS: vfs.Default, Dir: node.MetadataLogDir, Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
+		DeletedTopics: b.dirs.Values(sidecar.DeletedTieredTopics), Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
 	}, config.RemoteTuningOf(b.layers.Load().Running()))
 	b.backup, err = b.newBackup(objects)
 	return err

@@ -11,7 +11,6 @@ import (
 	"kvorum/broker/incarnation"
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
-	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
@@ -47,10 +46,8 @@ func (b *Broker) inspectDirs() []incarnation.Directory {
 		f := incarnation.Directory{Path: m.Path, ID: m.ID, Clean: m.Clean, CleanEpoch: m.Epoch}
 		if m.Err != nil {
 			f.Unusable = fmt.Sprintf("it is unusable: %v", m.Err)
-		} else if lifecycle.ReadIncarnationFile(&f); f.Unusable == "" {
-			if err := replica.CheckJournal(vfs.Default, m.Path); err != nil {
-				f.Record, f.ReadError = nil, err.Error()
-			}
+		} else {
+			lifecycle.ReadIncarnationFile(&f)
 		}
 		all = append(all, f)
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -191,7 +192,7 @@ func companions(dir string) ([]string, error) {
 	names, err := vfs.Default.List(dir)
 	return slices.DeleteFunc(names, func(name string) bool {
 		kind := sidecar.Find(name)
-		return kind == nil || kind.Place != sidecar.InMetadataDir
+		return (kind == nil || kind.Place != sidecar.InMetadataDir) && !logdirs.AwaitsImport(name)
 	}), err
 }
 

@@ -12,7 +12,7 @@ import (
 type Directory struct {
 	Path string
 	ID   kafka.DirectoryID
-	// Unusable is the reason the directory cannot be used: its disk has failed, or its ISR journal is corrupt. It is empty for a usable directory.
+	// Unusable is the reason the directory cannot be used, such as a failed disk. It is empty for a usable directory.
 	Unusable string
 	// Record is the identity recorded in the directory. If it is nil, ReadError may give the reason.
 	Record    *Record

@@ -72,7 +72,7 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 		{"copy after clean stop without controlled shutdown", both(func(f *Directory) { clean(50)(f); f.Place.Inode = 101 }), fresh, none, none, "a copy"},
 		{"wiped disk", two(func(a, _ *Directory) { a.Record = nil }), fresh, none, none, "does not record"},
 		{"corrupt incarnation file", two(func(a, _ *Directory) { a.Record, a.ReadError = nil, "torn" }), fresh, none, none, "torn"},
-		{"corrupt journal", two(func(a, _ *Directory) { a.Record, a.ReadError = nil, "kvorum-isr-journal: corrupt" }), fresh, none, none, "kvorum-isr-journal"},
+		{"corrupt record", two(func(a, _ *Directory) { a.Record, a.ReadError = nil, "kvorum-incarnation: corrupt" }), fresh, none, none, "kvorum-incarnation"},
 		{"failed disk", two(func(a, _ *Directory) { a.Unusable = "EIO" }), fresh, none, none, "EIO"},
 		{"failed disk that came back", two(func(a, _ *Directory) { a.Record.Directories = []kafka.DirectoryID{dirA} }), fresh,
 			none, none, "/b: directory was offline"},

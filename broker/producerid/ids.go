@@ -9,7 +9,6 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -21,16 +20,18 @@ const (
 )
 
 // Block is a range of unused IDs, from First to End-1.
-type Block struct{ First, End kafka.ProducerID }
+type Block struct {
+	First kafka.ProducerID `json:"first"`
+	End   kafka.ProducerID `json:"end"`
+}
 
 // Config configures IDs.
 type Config struct {
 	// AllocateBlock requests a block from the controllers, and waits for them until ctx is done.
 	AllocateBlock func(context.Context) (Block, error)
-	// FS and Dir locate the reserve file.
-	FS     vfs.FS
-	Dir    string
-	Logger *slog.Logger
+	// Reserve has the value sidecar.ProducerIDs of each online log directory.
+	Reserve []sidecar.Value
+	Logger  *slog.Logger
 }
 
 // IDs allocates producer IDs. Create it with New, and keep Run running.
@@ -46,7 +47,7 @@ type IDs struct {
 
 // New returns an allocator that has no blocks yet.
 func New(cfg Config) *IDs {
-	return &IDs{cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}), reserve: reserve{dir: sidecar.Dir{FS: cfg.FS, Path: cfg.Dir}}}
+	return &IDs{cfg: cfg, wake: make(chan struct{}, 1), changed: make(chan struct{}), reserve: reserve{values: cfg.Reserve}}
 }
 
 // Next returns an unused producer ID. It fails with COORDINATOR_LOAD_IN_PROGRESS if none is available in time. It is safe for concurrent use.

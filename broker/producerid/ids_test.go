@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 )
@@ -36,7 +38,7 @@ func (c *cluster) allocate(ctx context.Context) (Block, error) {
 
 // run starts a broker process on disk. end kills the process and returns the durable state of the disk.
 func (c *cluster) run(t *testing.T, disk *vfs.MemFS) (ids *IDs, end func() *vfs.MemFS) {
-	ids = New(Config{AllocateBlock: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	ids = New(Config{AllocateBlock: c.allocate, Reserve: reserveOn(t, disk), Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(t.Context())
 	go ids.Run(ctx, c.gone.Load())
 	synctest.Wait()
@@ -152,7 +154,7 @@ func TestReserveIsIgnoredUnlessResumed(t *testing.T) {
 		_, end := c.run(t, newDisk(t))
 		disk := end()
 		c.gone.Store(true)
-		ids := New(Config{AllocateBlock: c.allocate, FS: disk, Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+		ids := New(Config{AllocateBlock: c.allocate, Reserve: reserveOn(t, disk), Logger: slog.New(slog.DiscardHandler)})
 		ctx, cancel := context.WithCancel(t.Context())
 		go ids.Run(ctx, false)
 		if id, err := ids.Next(t.Context()); err == nil {
@@ -163,16 +165,10 @@ func TestReserveIsIgnoredUnlessResumed(t *testing.T) {
 	})
 }
 
-func FuzzParse(f *testing.F) {
-	f.Add(content(Block{1000, 2000}))
-	f.Add([]byte("version=1\nfirst=1\nend=2\ncrc=00000000\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		b, err := parse(data)
-		switch {
-		case err != nil && !errors.Is(err, errCorrupt):
-			t.Errorf("got %v, want errCorrupt", err)
-		case err == nil && string(content(b)) != string(data):
-			t.Errorf("%q was parsed as %v", data, b)
-		}
-	})
+func reserveOn(t *testing.T, disk *vfs.MemFS) []sidecar.Value {
+	dirs, err := logdirs.Open(logdirs.Options{FS: disk, Directories: []logdirs.Directory{{Path: dir}}, OpenFiles: 8, Clock: clock.System})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dirs.Values(sidecar.ProducerIDs)
 }

@@ -1,14 +1,11 @@
 package remote
 
 import (
-	"errors"
-	"io/fs"
 	"maps"
 	"sync"
 	"time"
 
 	"kvorum/broker/remote/core"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 )
@@ -19,39 +16,35 @@ const countdownSaveInterval = 10 * time.Minute
 // deletedTopics is the durable form of core.DeletedTopics. It is safe for concurrent use.
 type deletedTopics struct {
 	cfg Config
-	dir sidecar.Dir
 
 	mu     sync.Mutex
 	topics core.DeletedTopics
-	// saved is the content of the file, and savedAt the time at which it was written.
+	// saved is the stored list, and savedAt the time at which it was written.
 	saved   core.DeletedTopics
 	savedAt time.Time
 	// advancedAt is the time up to which the windows have been counted down.
 	advancedAt time.Time
 }
 
-// deletedTopicsDocument is the content of sidecar.DeletedTieredTopics.
-type deletedTopicsDocument struct {
-	Version int                `json:"version"`
-	Topics  core.DeletedTopics `json:"topics"`
-}
-
-// loadDeletedTopics starts with an empty list if the file is unreadable. That loses no data: other brokers delete the segments, or a health check
-// reports them.
+// loadDeletedTopics merges the lists of the log directories. The longest window applies, because a disk that was offline has missed a restore. A lost list
+// loses no data: other brokers delete the segments, or a health check reports them.
 func loadDeletedTopics(cfg Config) *deletedTopics {
-	d := &deletedTopics{cfg: cfg, dir: sidecar.Dir{FS: cfg.FS, Path: cfg.Dir}, topics: core.DeletedTopics{}, advancedAt: time.Now()}
-	var document deletedTopicsDocument
-	switch err := d.dir.Load(sidecar.DeletedTieredTopics, &document); {
-	case err == nil && document.Version == 1:
-		maps.Copy(d.topics, document.Topics)
-	case !errors.Is(err, fs.ErrNotExist):
-		cfg.Logger.Warn("ignoring an unreadable list of deleted tiered topics", "path", d.path(), "version", document.Version, "error", err)
+	d := &deletedTopics{cfg: cfg, topics: core.DeletedTopics{}, advancedAt: time.Now()}
+	for _, v := range cfg.DeletedTopics {
+		var topics core.DeletedTopics
+		if err := v.Load(&topics); err != nil {
+			cfg.Logger.Warn("ignoring an unreadable list of deleted tiered topics", "error", err)
+			continue
+		}
+		for id, t := range topics {
+			if other, ok := d.topics[id]; !ok || t.LeftMs > other.LeftMs {
+				d.topics[id] = t
+			}
+		}
 	}
 	d.saved = maps.Clone(d.topics)
 	return d
 }
-
-func (d *deletedTopics) path() string { return d.dir.At(sidecar.DeletedTieredTopics.Name) }
 
 // apply records the topics that an image created and deleted. A created topic is in the list if it was restored.
 func (d *deletedTopics) apply(created, deleted []kafka.TopicID) {
@@ -93,13 +86,20 @@ func (d *deletedTopics) verdict(id kafka.TopicID, first bool) core.Verdict {
 	return d.topics.Verdict(id, first)
 }
 
-// save writes the list if it differs from the file. d.mu must be held.
+// save writes the list if it differs from the stored one. d.mu must be held.
 func (d *deletedTopics) save() {
 	if maps.Equal(d.topics, d.saved) {
 		return
 	}
-	if err := d.dir.Store(sidecar.DeletedTieredTopics, deletedTopicsDocument{Version: 1, Topics: d.topics}); err != nil {
-		d.cfg.Logger.Warn("cannot save the list of deleted tiered topics", "path", d.path(), "error", err)
+	stored := false // One copy is enough, so that a failed disk does not cause endless retries.
+	for _, v := range d.cfg.DeletedTopics {
+		if err := v.Store(d.topics); err != nil {
+			d.cfg.Logger.Warn("cannot save the list of deleted tiered topics", "error", err)
+		} else {
+			stored = true
+		}
+	}
+	if !stored {
 		d.savedAt = time.Time{}
 		return
 	}

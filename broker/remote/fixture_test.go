@@ -18,8 +18,11 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/reader"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
+	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -41,7 +44,7 @@ type fixture struct {
 	reader  *reader.Reader
 	objects object.Options
 	stop    func()
-	dir     string
+	dirs    *logdirs.Dirs
 	store   *faultyStore
 	catalog *localCatalog
 	replica *testReplica
@@ -55,9 +58,14 @@ type fixture struct {
 
 func withService(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{T: t, dir: t.TempDir(), catalog: new(localCatalog), replica: new(testReplica), objects: object.Options{Prefix: "new/", ChunkSize: 1 << 20}}
+		f := &fixture{T: t, catalog: new(localCatalog), replica: new(testReplica), objects: object.Options{Prefix: "new/", ChunkSize: 1 << 20}}
 		directory, err := bucket.OpenDirectory(t.TempDir())
 		f.must(err)
+		f.dirs, err = logdirs.Open(logdirs.Options{
+			FS: vfs.Default, Directories: []logdirs.Directory{{Path: t.TempDir()}, {Path: t.TempDir()}}, OpenFiles: 8, Clock: clock.System,
+		})
+		f.must(err)
+		defer func() { f.must(f.dirs.Close(1)) }()
 		f.store = &faultyStore{Store: directory}
 		f.replica.log, err = storage.Open(storage.Options{
 			Partition: orders.TopicPartition, TopicID: orders.TopicID, Dir: t.TempDir(), Files: storage.NewFiles(vfs.Default, 100), Clean: true,
@@ -112,7 +120,7 @@ func (f *fixture) start() {
 		},
 		Disks:    func() []diskspace.Status { return []diskspace.Status{{Directory: "/data", Free: f.free.Load()}} },
 		Interval: 30 * time.Second, RestoreWindow: restoreWindow, MaxCustomBytes: 128, CopyWindow: quota.DefaultWindow,
-		FS: vfs.Default, Dir: f.dir, Random: rand.Reader, Logger: slog.New(slog.DiscardHandler),
+		DeletedTopics: f.dirs.Values(sidecar.DeletedTieredTopics), Random: rand.Reader, Logger: slog.New(slog.DiscardHandler),
 	}, config.RemoteTuning{CopierThreads: 2, ExpirationThreads: 2})
 	ctx, cancel := context.WithCancel(f.Context())
 	var running sync.WaitGroup

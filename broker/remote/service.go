@@ -14,10 +14,10 @@ import (
 	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/tasks"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/listener/quota"
 	"kvorum/metadatalog/image"
 )
@@ -87,11 +87,10 @@ type Config struct {
 	CopyWindow           quota.Window
 	// Scheduler paces the uploads. It may be nil.
 	Scheduler *background.Scheduler
-	// Dir holds the list of deleted topics.
-	FS     vfs.FS
-	Dir    string
-	Random io.Reader
-	Logger *slog.Logger
+	// DeletedTopics has the value sidecar.DeletedTieredTopics of each online log directory.
+	DeletedTopics []sidecar.Value
+	Random        io.Reader
+	Logger        *slog.Logger
 }
 
 // Service runs tiered storage on one broker. It is safe for concurrent use.

@@ -6,10 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"kvorum/broker/replica/core"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -133,26 +130,6 @@ func TestAcksAllWhileUnconfirmed(t *testing.T) {
 		}
 		w.ps.Confirm()
 		w.mustProduce("orders", 1)
-	}
-}
-
-// TestCheckJournal checks that the startup check distinguishes a corrupt journal from a missing one.
-func TestCheckJournal(t *testing.T) {
-	w := newWorld(t)
-	if err := CheckJournal(w.fs, "/logs"); err != nil {
-		t.Errorf("no journal: %v", err)
-	}
-	written := string(appendJournal(nil, map[partitionKey]*core.Proposal{{}: {ISR: []core.Member{{ID: 2, Epoch: 50}}}}))
-	for content, corrupt := range map[string]bool{
-		"": true, "0\n0\n": false, "0\n1\n": true, "7\n0\n": true, "0\n1\nnonsense\n": true,
-		written: false, strings.TrimSpace(written) + "\n": false, strings.Replace(written, "2:50", "3:50", 1): true,
-	} {
-		if err := vfs.Replace(w.fs, "/logs/"+sidecar.ISRJournal.Name, []byte(content)); err != nil {
-			t.Fatal(err)
-		}
-		if err := CheckJournal(w.fs, "/logs"); (err != nil) != corrupt || corrupt && !errors.Is(err, errCorruptJournal) {
-			t.Errorf("%q: %v", content, err)
-		}
 	}
 }
 

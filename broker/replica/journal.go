@@ -2,7 +2,6 @@ package replica
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // journal persists the ISR expansions that this broker's leaders have proposed and that the image has not decided yet. An expansion takes effect when
@@ -19,29 +17,28 @@ import (
 // leader that is killed, and resumes in the same epoch from an image without the expansion, must therefore keep waiting for the proposed members too.
 // Otherwise it could acknowledge different records at the same offsets.
 //
-// Each log directory has one file for its partitions. An entry is durable before the AlterPartition request is sent. Entries that an image has
+// Each log directory has one sidecar.Value for its partitions. An entry is durable before the AlterPartition request is sent. Entries that an image has
 // decided have no effect, and are removed by the next write or by prune. The entry of a rejected proposal is durably removed before the leader stops
 // waiting for the proposed members (see forget).
 type journal struct {
 	ps *Partitions
-	fs vfs.FS
 
-	// writing is held while files are written, and mu guards the maps. Neither is held while a partition's lock is acquired. mu may be acquired under a
+	// writing is held while values are stored, and mu guards the maps. Neither is held while a partition's lock is acquired. mu may be acquired under a
 	// partition's lock.
 	writing sync.Mutex
 	mu      sync.Mutex
-	entries map[string]map[partitionKey]journaled // by log directory, once its file has been read
-	written map[string][]byte                     // current content of each file
+	entries map[string]map[partitionKey]journaled // by log directory, once its value has been read
+	written map[string][]string                   // the lines of each value
 }
 
-// journaled is one journal entry. partition is nil for an entry that was read from the file and has not been adopted yet.
+// journaled is one journal entry. partition is nil for an entry that was read from disk and has not been adopted yet.
 type journaled struct {
 	partition *Partition
 	change    *core.Proposal
 }
 
-func newJournal(ps *Partitions, fs vfs.FS) *journal {
-	return &journal{ps: ps, fs: fs, entries: map[string]map[partitionKey]journaled{}, written: map[string][]byte{}}
+func newJournal(ps *Partitions) *journal {
+	return &journal{ps: ps, entries: map[string]map[partitionKey]journaled{}, written: map[string][]string{}}
 }
 
 // logDirectory returns the log directory that holds the partition.
@@ -72,8 +69,7 @@ func (j *journal) copyEntry(p *Partition, to string) error {
 	return j.write(to)
 }
 
-// read loads the journal of a log directory, once. A corrupt file is treated as empty. vfs.Replace leaves either the old or the new content, so
-// corruption means that something else wrote to the file.
+// read loads the journal of a log directory, once. If the directory has lost it, package logdirs has ended the incarnation that made the proposals.
 func (j *journal) read(dir string) {
 	j.writing.Lock()
 	defer j.writing.Unlock()
@@ -83,20 +79,15 @@ func (j *journal) read(dir string) {
 	if known {
 		return
 	}
-	path := j.fs.PathJoin(dir, sidecar.ISRJournal.Name)
-	data, err := readJournal(j.fs, dir)
-	read := map[partitionKey]journaled{}
-	if err == nil {
-		var changes map[partitionKey]*core.Proposal
-		var lines []string
-		changes, lines, err = parseJournal(data)
-		err = errors.Join(err, j.ps.ledger.Load(lines))
-		for key, change := range changes {
-			read[key] = journaled{change: change}
-		}
+	var data []string
+	err := j.ps.dirs.Value(dir, sidecar.ISRJournal).Load(&data)
+	changes, lines, malformed := parseJournal(data)
+	if err = errors.Join(err, malformed, j.ps.ledger.Load(lines)); err != nil {
+		j.ps.logger.Error("cannot read the ISR journal, treating it as empty", "directory", dir, "error", err)
 	}
-	if err != nil {
-		j.ps.logger.Error("cannot read the ISR journal, treating it as empty", "path", path, "error", err)
+	read := map[partitionKey]journaled{}
+	for key, change := range changes {
+		read[key] = journaled{change: change}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -126,13 +117,13 @@ func (j *journal) record(batch map[*Partition]*core.Proposal) (failed map[*Parti
 // forget durably removes the ISR expansions in batch. It returns the partitions for which this failed.
 func (j *journal) forget(batch map[*Partition]*core.Proposal) (failed map[*Partition]error) {
 	failed = j.change(batch, func(in map[partitionKey]journaled, key partitionKey, _ journaled) { delete(in, key) })
-	if failed != nil { // the files may still contain the entries
+	if failed != nil { // the disks may still contain the entries
 		j.change(batch, func(in map[partitionKey]journaled, key partitionKey, e journaled) { in[key] = e })
 	}
 	return failed
 }
 
-// change applies f to the entry of each ISR expansion in batch and writes the affected files.
+// change applies f to the entry of each ISR expansion in batch and writes the affected values.
 func (j *journal) change(
 	batch map[*Partition]*core.Proposal, f func(map[partitionKey]journaled, partitionKey, journaled),
 ) (failed map[*Partition]error) {
@@ -191,7 +182,7 @@ func (j *journal) writeLedger() error {
 	return errors.Join(failures...)
 }
 
-// write writes the undecided entries of a log directory and the ledger if they differ from the file's content.
+// write writes the undecided entries of a log directory and the ledger if they differ from the stored ones.
 func (j *journal) write(dir string) error {
 	j.writing.Lock()
 	defer j.writing.Unlock()
@@ -206,13 +197,12 @@ func (j *journal) write(dir string) error {
 		}
 		undecided[key] = e.change
 	}
-	lines := j.ps.ledger.Lines()
-	data := appendJournal(nil, undecided, lines...)
-	if slices.Equal(data, was) || len(undecided)+len(lines) == 0 && was == nil {
+	data := append(formatProposals(undecided), j.ps.ledger.Lines()...)
+	if slices.Equal(data, was) {
 		return nil
 	}
-	if err := (sidecar.Dir{FS: j.fs, Path: dir}).Replace(sidecar.ISRJournal, data); err != nil {
-		return fmt.Errorf("write the ISR journal: %w", err)
+	if err := j.ps.dirs.Value(dir, sidecar.ISRJournal).Store(data); err != nil {
+		return err
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -13,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"kvorum/broker/replica/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -46,10 +49,7 @@ func TestRestartedLeaderWaitsForProposedISRMember(t *testing.T) {
 		t.Fatalf("got high watermark %d, want %d", hw, end+2)
 	}
 	w.ps.journal.prune()
-	data, err := readJournal(w.fs, "/logs")
-	if err != nil || string(data) != "0\n0\n" {
-		t.Fatalf("got journal %q, %v; want no entries", data, err)
-	}
+	w.wantEmptyJournal()
 }
 
 // A leader is killed after its proposal was rejected and it committed more records without the proposed follower. It resumes in the same epoch. If it
@@ -82,7 +82,7 @@ func TestRestartedLeaderDropsRejectedProposal(t *testing.T) {
 
 // A rejection takes effect only once it is in the journal. Until then, the leader keeps waiting for the follower and resends the proposal.
 func TestRejectionRequiresJournalWrite(t *testing.T) {
-	w := newWorld(t)
+	w, fs := newFailingWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
 	w.follow(other, from("orders", 0, 0))
 	p, err := w.ps.Lookup(tp("orders", 0))
@@ -96,25 +96,24 @@ func TestRejectionRequiresJournalWrite(t *testing.T) {
 		t.Fatal(failed)
 	}
 	rejected := map[partitionKey]core.AlterPartitionResult{{p.topicID, 0}: {Outcome: core.Rejected}}
-	working := w.ps.journal.fs
-	w.ps.journal.fs = failingFS{w.fs}
+	fs.failing.Store(true)
 	if w.ps.deliverResults(batch, rejected) || !p.proposes(batch[p]) {
 		t.Fatal("the proposal ended although it is still in the journal")
 	}
-	w.ps.journal.fs = working
+	fs.failing.Store(false)
 	if !w.ps.deliverResults(batch, rejected) || p.proposes(batch[p]) {
 		t.Fatal("the proposal is still pending")
 	}
-	if data, err := readJournal(w.fs, "/logs"); err != nil || string(data) != "0\n0\n" {
-		t.Fatalf("got journal %q, %v; want no entries", data, err)
-	}
+	w.wantEmptyJournal()
 }
 
 // A proposal that is not in the journal is not sent.
 func TestProposalRequiresJournalWrite(t *testing.T) {
-	w := newWorld(t)
+	w, fs := newFailingWorld(t)
 	w.publish(topic("orders"), partition("orders", 0, self, other), isr("orders", 0, self))
-	w.ps.journal.fs, w.ps.controller = failingFS{w.fs}, forbiddenController{t}
+	fs.failing.Store(true)
+	defer fs.failing.Store(false)
+	w.ps.controller = forbiddenController{t}
 	w.follow(other, from("orders", 0, 0))
 	w.ps.isrs.mu.Lock()
 	batch := maps.Clone(w.ps.isrs.proposals)
@@ -127,11 +126,33 @@ func TestProposalRequiresJournalWrite(t *testing.T) {
 	}
 }
 
-// failingFS fails to create files.
-type failingFS struct{ vfs.FS }
+func (w *world) wantEmptyJournal() {
+	w.t.Helper()
+	lines := []string{"never stored"}
+	if err := w.dirs.Value("/logs", sidecar.ISRJournal).Load(&lines); err != nil || len(lines) > 0 {
+		w.t.Fatalf("got journal %q, %v; want no entries", lines, err)
+	}
+}
 
-func (failingFS) Create(string, vfs.DiskWriteCategory) (vfs.File, error) {
-	return nil, os.ErrPermission
+// failingFS can fail to replace the journal of a log directory.
+type failingFS struct {
+	vfs.FS
+	failing atomic.Bool
+}
+
+func newFailingWorld(t *testing.T) (*world, *failingFS) {
+	w := newWorld(t)
+	fs := &failingFS{FS: w.fs}
+	w.fs = fs
+	w.restart(w.image)
+	return w, fs
+}
+
+func (fs *failingFS) Create(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
+	if fs.failing.Load() && strings.Contains(path, sidecar.Journal.Name) {
+		return nil, os.ErrPermission
+	}
+	return fs.FS.Create(path, category)
 }
 
 // forbiddenController fails the test if it receives a request.
@@ -166,7 +187,7 @@ func drawChanges(t *rapid.T) map[partitionKey]*core.Proposal {
 func TestJournalReadsWhatItWrites(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := drawChanges(t)
-		got, _, err := parseJournal(appendJournal(nil, want))
+		got, _, err := parseJournal(formatProposals(want))
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Fatalf("read %v, %v; wrote %v", got, err, want)
 		}
@@ -174,9 +195,9 @@ func TestJournalReadsWhatItWrites(t *testing.T) {
 }
 
 func TestCorruptJournalsAreRejected(t *testing.T) {
-	for _, text := range []string{"2\n0\n", "0\n1\n{}\n", "0\n", "0\n1\n", "0\nx\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1\n",
-		"0\n1\nnotauuid 0 0 0 1 1:1\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 1 1:\n", "0\n1\nAAAAAAAAAAAAAAAAAAAAAA 0 0 0 99999999999 1:1\n"} {
-		if got, _, err := parseJournal([]byte(text)); err == nil {
+	const id = "AAAAAAAAAAAAAAAAAAAAAA"
+	for _, text := range []string{"", id + " 0 0 0 1", "notauuid 0 0 0 1 1:1", id + " 0 0 0 1 1:", id + " 0 0 0 99999999999 1:1"} {
+		if got, _, err := parseJournal([]string{text}); err == nil {
 			t.Errorf("%q was parsed as %v, want an error", text, got)
 		}
 	}
@@ -184,15 +205,13 @@ func TestCorruptJournalsAreRejected(t *testing.T) {
 
 // FuzzJournal checks that any input is either rejected or survives a round trip.
 func FuzzJournal(f *testing.F) {
-	f.Add([]byte("0\n1\n3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077\n"))
-	f.Add([]byte("0\n0\n"))
-	f.Add([]byte("0\n1\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		first, _, err := parseJournal(data)
+	f.Add("3Xq0FQ6xQ4qk1YfEHk2Fog 4 12 31 1 101:5021,102:5077")
+	f.Fuzz(func(t *testing.T, text string) {
+		first, _, err := parseJournal(strings.Split(text, "\n"))
 		if err != nil {
 			return
 		}
-		again, _, err := parseJournal(appendJournal(nil, first))
+		again, _, err := parseJournal(formatProposals(first))
 		if err != nil || !reflect.DeepEqual(first, again) {
 			t.Fatalf("round trip of %v returned %v, %v", first, again, err)
 		}

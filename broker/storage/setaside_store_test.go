@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/setaside"
@@ -64,7 +65,8 @@ func mustSetAside(t *testing.T, s *setaside.Store, l *storage.Log, from kafka.Of
 func loadSetAside(t *testing.T, fsys vfs.FS) *setaside.Store {
 	t.Helper()
 	s := setaside.NewStore(fsys)
-	mustSucceed(t, s.Load("/logs"))
+	j, err := journal.Read(fsys, "/logs")
+	mustSucceed(t, errors.Join(err, s.Load("/logs"), s.KeepAges("/logs", journal.Value{Journal: j, Key: sidecar.SetAsideAges})))
 	return s
 }
 
@@ -163,7 +165,7 @@ func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
 		{time.Minute, true, 1}, {setaside.Retention - time.Minute, false, 1},
 		{2 * time.Hour, true, deletion.MaxSetAsidePerPartition + 1}, {1000 * setaside.Retention, false, deletion.MaxSetAsidePerPartition + 1},
 	} {
-		_ = fsys.Remove("/logs/" + sidecar.SetAsideAges.Name)
+		_ = fsys.Remove("/logs/" + sidecar.Journal.Name)
 		if s = loadSetAside(t, fsys); s.Age(c.age) != nil {
 			t.Fatal("the ages were not saved")
 		}
@@ -177,13 +179,13 @@ func TestOnlyCopiesThatAreNotKnownToBeCommittedExpire(t *testing.T) {
 func TestCorruptAgesExpireNothing(t *testing.T) {
 	fsys := pebblevfs.NewMem()
 	l, _ := logWithSegments(t, fsys)
-	s := setaside.NewStore(fsys)
+	s := loadSetAside(t, fsys)
 	mustSetAside(t, s, l, 0, false, testNow)
 	mustSucceed(t, s.Age(setaside.Retention-time.Minute))
-	path := "/logs/" + sidecar.SetAsideAges.Name
+	path := "/logs/" + sidecar.Journal.Name
 	intact, err := logfile.Read(fsys, path)
 	mustSucceed(t, err)
-	for bit := range 8 * len(intact) {
+	for bit := range 8 * len(bytes.TrimRight(intact, "\x00")) {
 		flipped := bytes.Clone(intact)
 		flipped[bit/8] ^= 1 << (bit % 8)
 		for _, text := range [][]byte{flipped, intact[:bit/8], make([]byte, len(intact))} {

@@ -15,6 +15,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/setaside"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
@@ -65,7 +66,7 @@ func newTruncationGuard(c Config) *TruncationGuard {
 		if dir.Err != nil {
 			continue
 		}
-		if err := g.Load(dir.Path); err != nil {
+		if err := errors.Join(g.Load(dir.Path), g.KeepAges(dir.Path, c.Dirs.Value(dir.Path, sidecar.SetAsideAges))); err != nil {
 			c.Client.Log.Error("failed to load set-aside records", "directory", dir.Path, "error", err)
 		}
 	}

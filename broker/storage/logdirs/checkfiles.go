@@ -29,7 +29,6 @@ func (d *Dirs) CheckFiles() error {
 		}
 		errs = append(errs, dir.restoreMeta(d.o.Logger))
 	}
-	d.Retained.rewritePurged()
 	return errors.Join(errs...)
 }
 

@@ -3,7 +3,6 @@ package logdirs
 import (
 	"slices"
 
-	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
@@ -88,23 +87,11 @@ func (r *Retained) isPurged(k *RetainedLog) bool {
 	return r.purged.Covers(k)
 }
 
-// rewritePurged makes savePurged write the list again, which replaces a damaged file.
-func (r *Retained) rewritePurged() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.purgedChanged = r.purgedChanged || len(r.purged) > 0
-}
-
-// loadPurged reads the list of a log directory. If the file is unreadable, deleted topics only get their usual restore window.
+// loadPurged reads the list of a log directory. If it is lost, deleted topics only get their usual restore window.
 func (r *Retained) loadPurged(dir *directory) {
 	var topics Purges
-	text, err := r.sidecars(dir, "").Read(sidecar.PurgedTopics)
-	if err != nil {
-		return
-	}
-	if err := textsum.Unmarshal(text, &topics); err != nil {
-		r.o.Logger.Warn("replacing the corrupt list of purged topics", "path", dir.Path, "error", err)
-		r.purgedChanged = true
+	if err := r.valueIn(dir, sidecar.PurgedTopics).Load(&topics); err != nil || dir.journal.ValuesLost {
+		r.purgedChanged = true // The other directories restore the list.
 		return
 	}
 	for _, topic := range topics {
@@ -122,8 +109,7 @@ func (r *Retained) savePurged() {
 		if !changed || dir.offline() != nil {
 			continue
 		}
-		if err := r.sidecars(dir, "").Store(sidecar.PurgedTopics, r.Purges()); err != nil {
-			r.checkFsync(dir, err)
+		if err := r.valueIn(dir, sidecar.PurgedTopics).Store(r.Purges()); err != nil {
 			r.o.Logger.Warn("cannot save the list of purged topics", "path", dir.Path, "error", err)
 		}
 	}

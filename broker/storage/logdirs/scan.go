@@ -33,6 +33,9 @@ func (d *Dirs) scan(dir *directory) error {
 		d.o.Logger.Warn("rewriting corrupt journal", "file", d.o.FS.PathJoin(dir.Path, sidecar.Journal.Name))
 		d.rebuilds.Add(1)
 	}
+	if err := d.endIncarnation(dir); err != nil {
+		return err
+	}
 	// The clean shutdown marker must be removed before anything in the directory changes (KAFKA-10471).
 	if dir.epoch, dir.clean, err = checkpoint.ReadCleanShutdown(d.o.FS, dir.Path); err != nil {
 		return err

@@ -3,6 +3,7 @@ package setaside
 import (
 	"cmp"
 	"errors"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // Retention is how long a broker must run before it deletes a copy that is not known to have been committed.
@@ -20,12 +20,21 @@ const Retention = deletion.SetAsideRetentionMs * time.Millisecond
 // agesIntervalMs is how often the ages are saved. A restart delays an expiry by at most this time.
 const agesIntervalMs = 600_000
 
-// readAges returns the saved ages of the copies in a log directory, in milliseconds by ID. An unreadable file only delays their expiry.
-func readAges(fs vfs.FS, logDir string) (ages map[string]int64) {
-	if (sidecar.Dir{FS: fs, Path: logDir}).Load(sidecar.SetAsideAges, &ages) != nil {
-		return nil
+// KeepAges restores the ages of the copies that Load has found in a log directory, and makes Age save them. The value has the milliseconds by ID. Its loss
+// only delays an expiry.
+func (s *Store) KeepAges(logDir string, saved sidecar.Value) error {
+	var ages map[string]int64
+	err := saved.Load(&ages)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.ages[filepath.Clean(logDir)] = saved
+	for path, a := range s.copies {
+		if ms, ok := ages[a.ID]; ok && s.fs.PathDir(path) == filepath.Clean(logDir) {
+			a.ageMs = ms
+			s.copies[path] = a
+		}
 	}
-	return ages
+	return err
 }
 
 // Age adds time that the broker has run to the age of every copy, and periodically saves the ages. It must not be called concurrently with itself.
@@ -49,8 +58,10 @@ func (s *Store) Age(elapsed time.Duration) (err error) {
 		return nil
 	}
 	s.unsavedMs = 0
-	for dir, ages := range byDir {
-		err = errors.Join(err, sidecar.Dir{FS: s.fs, Path: dir}.Store(sidecar.SetAsideAges, ages))
+	for dir, saved := range s.ages {
+		if ages := byDir[dir]; ages != nil {
+			err = errors.Join(err, saved.Store(ages))
+		}
 	}
 	return err
 }

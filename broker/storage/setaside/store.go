@@ -33,6 +33,8 @@ type Store struct {
 	written atomic.Int64 // numbers the temporary files
 	// unsavedMs is the time since the ages were saved. Only Age uses it.
 	unsavedMs int64
+	// ages has the saved ages of each log directory. It changes only at startup.
+	ages map[string]sidecar.Value
 
 	mu     sync.Mutex        // never held during I/O
 	copies map[string]stored // by path
@@ -42,14 +44,13 @@ type Store struct {
 
 // NewStore returns an empty store. Load adds the copies of an earlier process.
 func NewStore(fs vfs.FS) *Store {
-	return &Store{fs: fs, copies: map[string]stored{}, unreadable: map[string]bool{}}
+	return &Store{fs: fs, ages: map[string]sidecar.Value{}, copies: map[string]stored{}, unreadable: map[string]bool{}}
 }
 
 // Load finds the copies in a log directory and removes those that a crash left unfinished. It must be called
 // before Add. A file that cannot be read is left in place and reported in the error; the others are still loaded.
 func (s *Store) Load(logDir string) error {
 	names, err := s.fs.List(logDir)
-	ages := readAges(s.fs, logDir)
 	for _, name := range names {
 		path := s.fs.PathJoin(logDir, name)
 		switch {
@@ -58,7 +59,6 @@ func (s *Store) Load(logDir string) error {
 		case sidecar.SetAsideRecords.Matches(name):
 			a, readErr := readHeader(s.fs, path)
 			if err = errors.Join(err, readErr); readErr == nil {
-				a.ageMs = ages[a.ID]
 				s.put(a)
 			} else {
 				s.mu.Lock()

@@ -6,7 +6,6 @@
 package sidecar
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"strings"
@@ -53,9 +52,8 @@ const (
 	// EditLog is the format of package editlog.
 	EditLog Format = "Checksummed edits"
 	Empty   Format = "Empty"
-	// SealedJSON and SealedLines end with the trailer of package textsum. SealedLines starts with a line that has the version, 0.
-	SealedJSON  Format = "JSON with a trailer"
-	SealedLines Format = "Lines with a trailer"
+	// SealedJSON ends with the trailer of package textsum.
+	SealedJSON Format = "JSON with a trailer"
 	// Checked is a format of the owner's that includes checksums, and Unchecked is one without.
 	Checked   Format = "Own format with checksums"
 	Unchecked Format = "No checksum"
@@ -116,13 +114,12 @@ func (f *File) Suffix() string { return strings.TrimPrefix(f.Name, "*") }
 var errMalformed = errors.New("file is corrupt")
 
 // Sealed reports whether Check applies to the file.
-func (f *File) Sealed() bool { return f.Format == SealedJSON || f.Format == SealedLines }
+func (f *File) Sealed() bool { return f.Format == SealedJSON }
 
 // Check returns an error if the content of a sealed file is corrupt. Earlier releases write no trailer, so it also checks the structure.
 func (f *File) Check(data []byte) error {
 	_, err := textsum.Check(data)
-	lines := bytes.HasPrefix(data, []byte("0\n")) && bytes.HasSuffix(data, []byte("\n"))
-	if err == nil && (f.Format == SealedJSON && !json.Valid(data) || f.Format == SealedLines && !lines) {
+	if err == nil && !json.Valid(data) {
 		return errMalformed
 	}
 	return err

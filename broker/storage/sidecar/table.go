@@ -19,7 +19,7 @@ func Find(name string) *File {
 	return nil
 }
 
-// Each MaxBytes is far above the largest valid file. For example, it allows 500,000 copies in SetAsideAges.
+// Each MaxBytes is far above the largest valid file.
 
 // The files of a partition.
 var (
@@ -59,15 +59,11 @@ var (
 var (
 	Journal = define(File{
 		Name: "kvorum-journal", Place: InLogDir, Owner: "broker/storage/logdirs", Format: EditLog, Write: Appended,
-		Purpose: "The logs that must exist, how recent their manifests and the checkpoints must be, and the topic IDs of the logs that were never flushed.",
-		IfLost:  "The checkpoints tell which partitions had records. After a power loss, a log that was never flushed can become a stray.",
-		Others:  Ignore,
-	})
-	PurgedTopics = define(File{
-		Name: "kvorum-purged-topics", Place: InLogDir, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Replaced, MaxBytes: 128 << 10,
-		Purpose: "The last 1,000 purges of deleted topics.",
-		IfLost:  "A purged topic that a broker still retains gets its usual restore window.",
-		Others:  Ignore,
+		Purpose: "The logs that must exist, how recent their manifests and the checkpoints must be, the topic IDs of the logs that were never flushed, " +
+			"and the [values](manifest.md#values) of other components.",
+		IfLost: "The checkpoints tell which partitions had records. After a power loss, a log that was never flushed can become a stray. " +
+			"The values are lost, and the broker does not serve until a controller responds.",
+		Others: Ignore,
 	})
 	SetAsideRecords = define(File{
 		Name: "kvorum-set-aside-*.records", Place: InLogDir, Owner: "broker/storage/setaside", Format: Checked, Write: Replaced,
@@ -79,18 +75,6 @@ var (
 		Name: "kvorum-set-aside-*.tmp", Place: InLogDir, Owner: "broker/storage/setaside", Format: Unchecked, Write: Created,
 		Purpose: "Records that are being set aside. The log still has them.",
 		IfLost:  "The replica copies the records again. The broker removes the file at startup.",
-		Others:  Ignore,
-	})
-	SetAsideAges = define(File{
-		Name: "kvorum-set-aside-ages", Place: InLogDir, Owner: "broker/storage/setaside", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
-		Purpose: "How long the broker has run since it set aside each copy that can expire.",
-		IfLost:  "The ages start at 0 again, which delays the expiry.",
-		Others:  Ignore,
-	})
-	ISRJournal = define(File{
-		Name: "kvorum-isr-journal", Place: InLogDir, Owner: "broker/replica", Format: SealedLines, Write: Replaced, MaxBytes: 64 << 20,
-		Purpose: "The ISR expansions that the metadata has not decided yet.",
-		IfLost:  "A missing file has no entries. With a corrupt file, the broker does not serve until a controller responds.",
 		Others:  Ignore,
 	})
 	Incarnation = define(File{
@@ -145,12 +129,6 @@ var (
 
 // The files that a broker has once, in its metadata.log.dir.
 var (
-	ProducerIDs = define(File{
-		Name: "kvorum-producer-ids", Place: InMetadataDir, Owner: "broker/producerid", Format: Checked, Write: Replaced, MaxBytes: 1 << 10,
-		Purpose: "Unused producer IDs for a controller outage.",
-		IfLost:  "A broker that starts without a controller cannot assign producer IDs.",
-		Others:  Ignore,
-	})
 	ScrubState = define(File{
 		Name: "kvorum-scrub-state", Place: InMetadataDir, Owner: "broker/scrub", Format: Checked, Write: Replaced, MaxBytes: 256 << 20,
 		Purpose: "The progress of the scrubber, and the mismatches that it has found.",
@@ -163,12 +141,6 @@ var (
 		Name: "kvorum-remote-catalog.*", Place: InMetadataDir, Owner: "broker/remote/catalog", Format: Checked, Write: Replaced,
 		Purpose: "A checkpoint of one partition of `__remote_log_metadata`.",
 		IfLost:  "The broker reads that partition from offset 0.",
-		Others:  Ignore,
-	})
-	DeletedTieredTopics = define(File{
-		Name: "kvorum-remote-deleted-topics", Place: InMetadataDir, Owner: "broker/remote", Format: SealedJSON, Write: Replaced, MaxBytes: 16 << 20,
-		Purpose: "The deleted topics that may still have remote segments, and their restore windows.",
-		IfLost:  "Other brokers delete the segments, or a health check reports them. No deletion happens earlier.",
 		Others:  Ignore,
 	})
 	Restoring = define(File{

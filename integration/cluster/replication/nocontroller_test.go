@@ -86,11 +86,11 @@ func TestBrokersServeWithoutControllers(t *testing.T) {
 
 	t.Logf("unanswered controller requests of broker %d:\n%s", corrupt.ID, unanswered(ctx, metrics[0]))
 	corrupt.Kill()
-	if err := os.WriteFile(filepath.Join(corrupt.DataDir(), "kvorum-isr-journal"), []byte("0\n1\n"), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(corrupt.DataDir(), "kvorum-journal"), []byte("corrupt"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	corrupt.Start(t)
-	stayFenced(ctx, t, corrupt, metrics[0], "kvorum-isr-journal: corrupt file")
+	stayFenced(ctx, t, corrupt, metrics[0], "directory does not record which broker incarnation wrote it")
 	fresh.Start(t)
 	stayFenced(ctx, t, fresh, metrics[1], "directory does not record which broker incarnation wrote it")
 	for _, c := range q.Controllers {

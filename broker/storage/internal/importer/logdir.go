@@ -16,7 +16,7 @@ const inventoryName = "kvorum-partitions"
 
 // ObsoleteInLogDir reports whether a file of a log directory is one that the journal replaces. An earlier release writes such a file whenever it starts.
 func ObsoleteInLogDir(name string) bool {
-	return name == inventoryName || name == "kvorum-required-release" || strings.HasSuffix(name, checksumsSuffix)
+	return name == inventoryName || name == "kvorum-required-release" || strings.HasSuffix(name, checksumsSuffix) || hasFile(inLogDir, name)
 }
 
 // LogDir is the state that an earlier release has left in a log directory. Package journal describes the fields.

@@ -27,6 +27,8 @@ type Journal struct {
 	Foreign bool
 	// HasInventory is true if Logs is known to be complete.
 	HasInventory bool
+	// ValuesLost is true if values may be missing.
+	ValuesLost bool
 }
 
 // The keys of the entries. Those that end in a slash are followed by the name of a partition directory. The revision of a checkpoint has the file's name as
@@ -72,6 +74,7 @@ func Read(fs vfs.FS, dir string) (*Journal, error) {
 	if j.Foreign = !marked && slices.ContainsFunc(names, importer.ObsoleteInLogDir); j.Foreign {
 		return j, j.convert(fs, dir, names)
 	}
+	j.checkValues(marked)
 	j.Foreign, err = j.visited(fs, dir, names)
 	return j, err
 }
@@ -83,6 +86,7 @@ func (j *Journal) convert(fs vfs.FS, dir string, names []string) error {
 		return err
 	}
 	j.Reset(0, func(string) bool { return false })
+	j.convertValues(fs, dir)
 	j.HasInventory = old.Logs != nil
 	for key, value := range old.Checksums {
 		j.Set(key, value)

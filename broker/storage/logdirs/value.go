@@ -1,0 +1,90 @@
+package logdirs
+
+import (
+	"errors"
+	"fmt"
+	iofs "io/fs"
+	"path/filepath"
+	"slices"
+
+	"kvorum/broker/storage/internal/importer"
+	"kvorum/broker/storage/internal/journal"
+	"kvorum/broker/storage/sidecar"
+)
+
+// value is the sidecar.Value of a log directory.
+type value struct {
+	journal.Value
+	env *environment
+	dir *directory
+}
+
+func (env *environment) valueIn(dir *directory, key sidecar.Key) value {
+	return value{journal.Value{Journal: dir.journal, Key: key}, env, dir}
+}
+
+// Store implements sidecar.Value.
+func (v value) Store(content any) error {
+	err := v.dir.offline()
+	switch {
+	case err != nil:
+	case !v.dir.takenOver.Load(): // The next start would import the files of an earlier release again, and so undo the change.
+		err = errors.New("the disk is too full to import the directory")
+	default:
+		err = v.Value.Store(content)
+		v.env.checkFsync(v.dir, err)
+	}
+	if err != nil {
+		return fmt.Errorf("store %s in the journal of %s: %w", v.Key, v.dir.Path, err)
+	}
+	return nil
+}
+
+// Value returns a value in the journal of a log directory. The path must be one of log.dirs.
+func (d *Dirs) Value(logDir string, key sidecar.Key) sidecar.Value {
+	return d.valueIn(d.dirs[slices.IndexFunc(d.dirs, func(dir *directory) bool { return filepath.Clean(dir.Path) == filepath.Clean(logDir) })], key)
+}
+
+// Values returns a value for each online log directory, in the order of log.dirs.
+func (d *Dirs) Values(key sidecar.Key) (all []sidecar.Value) {
+	for _, path := range d.OnlinePaths() {
+		all = append(all, d.Value(path, key))
+	}
+	return all
+}
+
+// endIncarnation keeps the broker from resuming its incarnation if a journal has lost its values, because its leaders then do not know which replicas they
+// must wait for. It must precede the first write of the journal, which removes the evidence.
+func (d *Dirs) endIncarnation(dir *directory) error {
+	files := d.sidecars(dir, "")
+	if _, err := d.o.FS.Stat(files.At(sidecar.Incarnation.Name)); !dir.journal.ValuesLost || errors.Is(err, iofs.ErrNotExist) {
+		return nil
+	}
+	d.o.Logger.Warn("the journal has lost the pending ISR changes, so the broker must register again", "path", dir.Path)
+	return files.RemoveDurably(sidecar.Incarnation.Name)
+}
+
+// ImportMetadataDir moves the values that an earlier release has left in metadata.log.dir to the first online log directory. It must precede their use, and
+// after an error they must not be used: the next start would import producer IDs that were handed out since.
+func (d *Dirs) ImportMetadataDir(path string) error {
+	names, err := d.o.FS.List(path)
+	names = slices.DeleteFunc(names, func(name string) bool { return !importer.ObsoleteInMetadataDir(name) })
+	first := slices.IndexFunc(d.dirs, func(dir *directory) bool { return dir.offline() == nil })
+	if err != nil || len(names) == 0 || first < 0 {
+		return err
+	}
+	values, unreadable := importer.ReadBrokerValues(d.o.FS, path)
+	if len(unreadable) > 0 {
+		d.o.Logger.Warn("ignoring unreadable files of an earlier release", "path", path, "values", unreadable)
+	}
+	dir := d.dirs[first]
+	dir.journal.Import(values)
+	d.journalWritten(dir, dir.journal.Rewrite()) // The loss of these values is harmless, so a full disk does not stop the broker.
+	for _, name := range names {
+		err = errors.Join(err, sidecar.Dir{FS: d.o.FS, Path: path}.RemoveDurably(name))
+	}
+	return err
+}
+
+// AwaitsImport reports whether a file of metadata.log.dir is one that ImportMetadataDir converts.
+func AwaitsImport(name string) bool { return importer.ObsoleteInMetadataDir(name) }
