@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
@@ -68,7 +69,7 @@ func (cs *Corruptions) BeginRepair(ctx context.Context, base kafka.Offset, nowMs
 	if i == len(all)-1 && l.LogEnd() > base {
 		return nil, fmt.Errorf("roll the corrupt segment %s: %w", s.log.Name(), ErrNoSpace)
 	}
-	r := &SegmentRepair{l: l, spool: l.dir.file(sidecar.PatchSpool.At(base))}
+	r := &SegmentRepair{l: l, spool: l.dir.file(sidecar.Temporary.With(logfile.Name(base, ".patch")))}
 	err := r.survey(ctx, s)
 	if err != nil {
 		r.Close()

@@ -70,3 +70,10 @@ func TestTableHasTheFilesOfLowerLayers(t *testing.T) {
 		t.Errorf("the table lacks %s or %s", diskspace.ReserveFile, nodedir.RestoringFile)
 	}
 }
+
+// Each kind of file can be lost or outdated on its own, so new state belongs in the manifest or the journal.
+func TestNoKindOfFileIsAdded(t *testing.T) {
+	if limit := 17; len(sidecar.All) > limit {
+		t.Errorf("the table has %d kinds of files, want at most %d", len(sidecar.All), limit)
+	}
+}

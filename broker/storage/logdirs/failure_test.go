@@ -18,7 +18,6 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
@@ -253,7 +252,7 @@ func (f *readOnly) Lock(name string) (io.Closer, error) {
 // TestReadOnlyDirectoryAtStartup checks that the other directories stay online, whether or not the lock file in the read-only directory can be
 // opened.
 func TestReadOnlyDirectoryAtStartup(t *testing.T) {
-	for _, below := range []string{"/a/", "/a/" + sidecar.WriteProbe.Name} {
+	for _, below := range []string{"/a/", "/a/" + writeProbe} {
 		o := dirsOptions(t, &readOnly{pebblevfs.NewMem(), below}, "/a", "/b")
 		d := mustOpenDirs(t, o)
 		if want := []kafka.DirectoryID{o.Directories[1].ID}; !slices.Equal(d.Online(), want) {

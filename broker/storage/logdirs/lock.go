@@ -13,6 +13,9 @@ import (
 // errLocked is wrapped by errors about a directory that another process has locked.
 var errLocked = errors.New("directory is in use by another broker or cannot be locked")
 
+// writeProbe is the file that shows at startup that a directory is writable.
+var writeProbe = sidecar.Temporary.With("kvorum-writable")
+
 // lockDir locks a directory for this broker. If the lock file cannot be written, for example on a disk that was remounted read-only, only that
 // directory fails and the others continue to serve.
 func (d *Dirs) lockDir(dir *directory) error {
@@ -33,7 +36,7 @@ func (d *Dirs) lockDir(dir *directory) error {
 
 // checkWritable verifies that files can be created in a directory before anything depends on it. A full disk does not count as a failure.
 func (d *Dirs) checkWritable(dir *directory) error {
-	path := d.o.FS.PathJoin(dir.Path, sidecar.WriteProbe.Name)
+	path := d.o.FS.PathJoin(dir.Path, writeProbe)
 	f, err := vfs.Create(d.o.FS, path)
 	if err == nil {
 		err = errors.Join(f.Close(), d.o.FS.Remove(path))

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -17,6 +18,9 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 )
+
+// temporaryPrefix starts the name of a copy that is being written.
+const temporaryPrefix = "kvorum-set-aside-"
 
 // stored is a copy in the store.
 type stored struct {
@@ -54,7 +58,7 @@ func (s *Store) Load(logDir string) error {
 	for _, name := range names {
 		path := s.fs.PathJoin(logDir, name)
 		switch {
-		case sidecar.SetAsideTemporary.Matches(name):
+		case strings.HasPrefix(name, temporaryPrefix) && sidecar.Temporary.Matches(name):
 			err = errors.Join(err, s.fs.Remove(path))
 		case sidecar.SetAsideRecords.Matches(name):
 			a, readErr := readHeader(s.fs, path)
@@ -79,7 +83,7 @@ func (s *Store) Add(t storage.Tail, committed bool, nowMs int64) (storage.SetAsi
 	}}
 	err := storage.ErrNoSpace
 	if t.Fits() {
-		tmp := s.fs.PathJoin(t.LogDir, sidecar.SetAsideTemporary.With(fmt.Sprint(s.written.Add(1))))
+		tmp := s.fs.PathJoin(t.LogDir, sidecar.Temporary.With(fmt.Sprint(temporaryPrefix, s.written.Add(1))))
 		if err = writeFile(s.fs, tmp, &a, t); vfs.NoSpace(err) {
 			err = storage.ErrNoSpace
 		}

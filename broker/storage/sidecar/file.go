@@ -37,6 +37,7 @@ type Place string
 
 // The places. A broker's metadata directory is its first log directory by default.
 const (
+	Anywhere      Place = "Any directory"
 	InPartition   Place = "Partition directory"
 	InDeleted     Place = "Directory of a deleted topic's partition"
 	InStray       Place = "Directory of a stray log"

@@ -21,18 +21,20 @@ func Find(name string) *File {
 
 // Each MaxBytes is far above the largest valid file.
 
+// Temporary comes first, because the temporary file of an atomic write can also match the name of its target.
+var Temporary = define(File{
+	Name: "*.tmp", Place: Anywhere, Owner: "broker/storage", Format: Unchecked, Write: Created,
+	Purpose: "Work in progress: an atomic write, the batches that a repair has fetched, records that are being set aside, or a test of the directory.",
+	IfLost:  "The work starts again. The broker removes or overwrites what a crash has left.",
+	Others:  Ignore,
+})
+
 // The files of a partition.
 var (
 	Manifest = define(File{
 		Name: "kvorum-manifest", Place: InPartition, Owner: "broker/storage", Format: EditLog, Write: Appended,
 		Purpose: "The state of the log: its segments and their checksums, its start offset with the proofs, its legal gaps and its corrupt ranges.",
 		IfLost:  "The broker reads the batch headers, and writes a new manifest. If the offsets have a gap, the replica is incomplete, and is fetched again.",
-		Others:  Ignore,
-	})
-	PatchSpool = define(File{
-		Name: "*.patch.tmp", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
-		Purpose: "The batches that a running repair has fetched.",
-		IfLost:  "The repair starts again. The broker removes the file when it opens the log.",
 		Others:  Ignore,
 	})
 	ProducerHistory = define(File{
@@ -71,12 +73,6 @@ var (
 		IfLost:  "The records are lost, unless another replica has set them aside too. A corrupt header is a health finding.",
 		Others:  Ignore,
 	})
-	SetAsideTemporary = define(File{
-		Name: "kvorum-set-aside-*.tmp", Place: InLogDir, Owner: "broker/storage/setaside", Format: Unchecked, Write: Created,
-		Purpose: "Records that are being set aside. The log still has them.",
-		IfLost:  "The replica copies the records again. The broker removes the file at startup.",
-		Others:  Ignore,
-	})
 	Incarnation = define(File{
 		Name: "kvorum-incarnation", Place: InLogDir, Owner: "broker/lifecycle", Format: Checked, Write: Replaced, MaxBytes: 64 << 10,
 		Purpose: "The broker registration under which the directory was written.",
@@ -89,12 +85,6 @@ var (
 		IfLost:  "After a power loss, this replica can lack acknowledged records. A corrupt frame counts as a loss, and a missing directory goes undetected.",
 		Others:  KafkaRefuses,
 	})
-	WALMark = define(File{
-		Name: "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Empty, Write: Created,
-		Purpose: "Obsolete. Releases up to 0.10.0 create it, and the broker removes it at startup.",
-		IfLost:  "Nothing reads the file.",
-		Others:  Ignore,
-	})
 	CorruptWAL = define(File{
 		Name: "kvorum-wal-corrupt-*", Place: InLogDir, Owner: "broker/storage/wal", Format: Checked, Write: Renamed,
 		Purpose: "A corrupt file of the write-ahead log that was set aside.",
@@ -106,12 +96,6 @@ var (
 		Purpose: "Stops the releases that would change the logs without their manifests.",
 		IfLost:  "The broker creates the marks again at startup. If an earlier release has run by then, its logs are imported again.",
 		Others:  Refuse,
-	})
-	WriteProbe = define(File{
-		Name: "kvorum-writable.tmp", Place: InLogDir, Owner: "broker/storage/logdirs", Format: Empty, Write: Created,
-		Purpose: "Shows at startup that the directory is writable.",
-		IfLost:  "The file exists only for an instant.",
-		Others:  Ignore,
 	})
 	Reserve = define(File{
 		Name: "kvorum-reserve", Place: InLogDir, Owner: "internal/diskspace", Format: Unchecked, Write: Created,

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/vfs"
 )
@@ -13,11 +14,8 @@ import (
 // a subdirectory that is not named after a partition.
 var DirName = sidecar.WAL.Name
 
-// obsoleteMarks are the empty files that releases up to 0.10.0 create alongside DirName. Their names look like partitions.
-var obsoleteMarks = []string{sidecar.WALMark.With("0"), sidecar.WALMark.With("00")}
-
 // IsMark reports whether an entry of a log directory belongs to the WAL.
-func IsMark(name string) bool { return name == DirName || slices.Contains(obsoleteMarks, name) }
+func IsMark(name string) bool { return name == DirName || slices.Contains(importer.WALMarks, name) }
 
 // createMark durably creates the WAL's subdirectory.
 func createMark(fsys vfs.FS, logDir string) error {
@@ -37,7 +35,7 @@ func removeMark(fsys vfs.FS, logDir string) error {
 
 // removeObsoleteMarks needs no fsync, because the next replay removes a file that a power loss brings back.
 func removeObsoleteMarks(fsys vfs.FS, logDir string) error {
-	for _, name := range obsoleteMarks {
+	for _, name := range importer.WALMarks {
 		path := fsys.PathJoin(logDir, name)
 		_, err := fsys.Stat(path)
 		if err == nil {

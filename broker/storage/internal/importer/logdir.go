@@ -14,6 +14,9 @@ import (
 // inventoryName is the file in which earlier releases list the partitions of a log directory.
 const inventoryName = "kvorum-partitions"
 
+// WALMarks are the empty files that earlier releases create alongside the write-ahead log. Their names look like partitions.
+var WALMarks = []string{"kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-0", "kvorum-wal+DO-NOT-REMOVE+run-kvorum-storage-replay-00"}
+
 // ObsoleteInLogDir reports whether a file of a log directory is one that the journal replaces. An earlier release writes such a file whenever it starts.
 func ObsoleteInLogDir(name string) bool {
 	return name == inventoryName || name == "kvorum-required-release" || strings.HasSuffix(name, checksumsSuffix) || hasFile(inLogDir, name)
