@@ -42,17 +42,19 @@ type FileFinding struct {
 // maxFileFindings limits the number of findings for a badly corrupted directory.
 const maxFileFindings = 10_000
 
-// Verify checks every file of the partitions in a log directory, or of one partition directory. It writes nothing. done is called after each
+// Verify checks every file of a log directory, or of one partition directory. It writes nothing. done is called after each
 // partition with the result so far and the total number of partitions.
 func Verify(ctx context.Context, dir string, done func(v *Verification, of int)) (*Verification, error) {
 	partitions, err := partitionDirs(dir)
 	if err != nil {
 		return nil, err
 	}
-	if len(partitions) == 0 {
+	logDir := filepath.Clean(dir)
+	if len(partitions) > 0 {
+		logDir = partitions[0].logDir()
+	} else if _, err := vfs.Default.Stat(filepath.Join(dir, nodedir.MetaFile)); err != nil { // A separate metadata.log.dir has files of the broker too.
 		return nil, fmt.Errorf("%s contains no partitions: specify a log directory or one of its TOPIC-PARTITION directories", dir)
 	}
-	logDir := partitions[0].logDir()
 	v := &Verification{Findings: []FileFinding{}, Running: localdir.CheckStopped(logDir) != nil}
 	v.checkReplayed(logDir)
 	files, err := verify.OpenLogDir(vfs.Default, logDir)
@@ -60,7 +62,7 @@ func Verify(ctx context.Context, dir string, done func(v *Verification, of int))
 		return nil, err
 	}
 	if filepath.Clean(dir) == logDir {
-		if err := v.checkDirectory(files, logDir); err != nil {
+		if err := errors.Join(v.checkDirectory(files, logDir), v.checkOwnedFiles(ctx, logDir)); err != nil {
 			return nil, err
 		}
 	}

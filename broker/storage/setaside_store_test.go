@@ -246,3 +246,20 @@ func TestRenewedCopyDoesNotExpire(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyFindsAnyDamageToACopy(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	a := mustSetAside(t, setaside.NewStore(fsys), l, 0, true, testNow)
+	intact, err := logfile.Read(fsys, a.Path)
+	mustSucceed(t, errors.Join(err, setaside.Verify(fsys, a.Path)))
+	for at := range intact {
+		flipped := bytes.Clone(intact)
+		flipped[at] ^= 1
+		for _, text := range [][]byte{flipped, intact[:at], append(bytes.Clone(intact), 0)} {
+			if mustSucceed(t, vfs.Replace(fsys, a.Path, text)); setaside.Verify(fsys, a.Path) == nil {
+				t.Fatalf("damage at byte %d is not found", at)
+			}
+		}
+	}
+}

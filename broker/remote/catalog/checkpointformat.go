@@ -72,3 +72,9 @@ func decodeCheckpoint(data []byte, partition kafka.PartitionID, t *totals) (fold
 	}
 	return f, nil
 }
+
+// VerifyCheckpoint returns an error if a broker would ignore the checkpoint of a metadata partition.
+func VerifyCheckpoint(data []byte, partition kafka.PartitionID) error {
+	_, err := decodeCheckpoint(data, partition, new(totals))
+	return err
+}

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 
 	"kvorum/broker/internal/textsum"
@@ -47,19 +48,43 @@ func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail) (err error) {
 			_ = fs.Remove(tmp) // If this fails too, the next Load removes the file.
 		}
 	}()
-	hash := sha256.New()
-	fmt.Fprintln(hash, a.TopicID, a.Partition, a.Committed)
+	sum := a.newHash()
 	w := bufio.NewWriterSize(f, writeBuffer)
 	fmt.Fprintf(w, "%s\n", header) // Flush reports a write error.
-	if err := errors.Join(t.CopyTo(io.MultiWriter(hash, w)), w.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(t.CopyTo(io.MultiWriter(sum, w)), w.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	a.ID, a.headerBytes = hex.EncodeToString(hash.Sum(nil)[:idBytes]), int64(len(header)+1)
+	a.ID, a.headerBytes = hex.EncodeToString(sum.Sum(nil)[:idBytes]), int64(len(header)+1)
 	a.Path = fs.PathJoin(t.LogDir, sidecar.SetAsideRecords.With(a.ID))
 	if err := fs.Rename(tmp, a.Path); err != nil {
 		return err
 	}
 	return vfs.SyncDir(fs, t.LogDir)
+}
+
+// newHash starts the hash of the batches, from which the ID is taken.
+func (a *stored) newHash() hash.Hash {
+	h := sha256.New()
+	fmt.Fprintln(h, a.TopicID, a.Partition, a.Committed)
+	return h
+}
+
+// Verify returns an error unless a file has an intact header, and exactly the batches that were set aside.
+func Verify(fs vfs.FS, path string) error {
+	a, err := readHeader(fs, path)
+	if err != nil {
+		return err
+	}
+	f, err := fs.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	sum := a.newHash()
+	if _, err = io.Copy(sum, io.NewSectionReader(f, a.headerBytes, a.Bytes+1)); err == nil && hex.EncodeToString(sum.Sum(nil)[:idBytes]) != a.ID {
+		return errors.New("the records do not match the hash in the file's name")
+	}
+	return err
 }
 
 func readHeader(fs vfs.FS, path string) (stored, error) {

@@ -63,6 +63,7 @@ func (d *LogDir) Files() ([]Defect, error) {
 			return nil, err
 		}
 	}
+	v.unexplained(names)
 	for _, f := range sidecar.All {
 		if err := v.sealed(names, f); err != nil {
 			return nil, err

@@ -84,6 +84,7 @@ func (d *LogDir) Partition(dir string, recoveryPoint kafka.Offset) (Report, erro
 			return v.report, fmt.Errorf("verify %s: %w", fs.PathJoin(dir, name), err)
 		}
 	}
+	v.unexplained(names)
 	err = v.partitionFiles(names)
 	return v.report, err
 }

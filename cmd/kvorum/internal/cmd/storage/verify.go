@@ -18,11 +18,12 @@ func verifyCommand() *cobra.Command {
 	var out output.Printer
 	cmd := &cobra.Command{
 		Use: "verify DIR", Short: "Check partition logs, indexes and checkpoints for corruption", Args: cobra.ExactArgs(1),
-		Long: "Check every record, index and checkpoint in a log directory, or in one partition's directory, for\n" +
-			"corruption. The command changes nothing.\n\n" +
+		Long: "Check every file in a log directory, in metadata.log.dir, or in one partition's directory, for\n" +
+			"corruption, and report the kvorum files that this release does not know. The metadata log itself is\n" +
+			"not checked. The command changes nothing.\n\n" +
 			"If a broker is running on the directory, the data that it is still writing is not checked: the index\n" +
-			"and the last batches of each active segment. After a crash, a segment that was never flushed may have\n" +
-			"no index files yet, which is not a problem.\n\n" +
+			"and the last batches of each active segment, and the write-ahead log. After a crash, a segment that\n" +
+			"was never flushed may have no index files yet, which is not a problem.\n\n" +
 			"Exits with status 2 if it finds a problem.",
 		Example: "  kvorum storage verify /var/lib/kvorum/data\n  kvorum storage verify /var/lib/kvorum/data/orders-0 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
