@@ -46,9 +46,8 @@ func TestUnreadableLogDelaysTheElection(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manifests, _ := filepath.Glob(filepath.Join(partitionDir(corrupt, loadTopic), "*.manifest.deleted"))
-	for _, path := range append(manifests, filepath.Join(partitionDir(corrupt, loadTopic), "partition.metadata")) { // Both files have the topic ID.
-		if err := os.WriteFile(path, bytes.Repeat([]byte{0xa5}, 40), 0o600); err != nil {
+	for _, name := range []string{"kvorum-manifest", "partition.metadata"} { // Both files have the topic ID.
+		if err := os.WriteFile(filepath.Join(partitionDir(corrupt, loadTopic), name), bytes.Repeat([]byte{0xa5}, 40), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

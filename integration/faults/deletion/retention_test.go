@@ -59,8 +59,8 @@ func (b *testbed) awaitRepair() {
 }
 
 func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
-	// An earlier release, or an operator who removes the files that end in .deleted, leaves only the checkpoint.
-	for name, onlyCheckpoint := range map[string]bool{"with the deletion state": false, "with only the checkpoint": true} {
+	// A broker reads the checkpoint only for a log that has no manifest.
+	for name, onlyCheckpoint := range map[string]bool{"with the manifest": false, "with only the checkpoint": true} {
 		t.Run(name, func(t *testing.T) {
 			b := format(t, cluster.Binary(t)).start("")
 			values := b.fill(10_000, time.Now())[1000:]
@@ -71,12 +71,12 @@ func TestCorruptLogStartOffsetDoesNotSpread(t *testing.T) {
 				if err != nil || !strings.Contains(string(text), topic+" 0 1000") {
 					t.Fatalf("the checkpoint has %q: %v", text, err)
 				}
-				unchecked := strings.TrimSpace(string(text)) + "\n" // Earlier releases write no checksum.
+				unchecked := strings.TrimSpace(string(text)) + "\n" // Apache Kafka writes no checksum.
 				if err := os.WriteFile(path, []byte(strings.Replace(unchecked, " 1000", " 9000", 1)), 0o644); err != nil {
 					t.Fatal(err)
 				}
 				if onlyCheckpoint {
-					b.On(b.faulty).Must(b.ctx, "rm data/"+topic+"-0/*.deletions.deleted")
+					b.On(b.faulty).Must(b.ctx, "rm data/"+topic+"-0/kvorum-manifest")
 				}
 			})
 			if onlyCheckpoint {
