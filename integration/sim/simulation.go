@@ -117,6 +117,9 @@ func (s *simulation) randomStep() {
 	if s.Plan.Balancer.Enabled() && s.Step%64 == 0 {
 		s.StepBalancing()
 	}
+	if s.Step%256 == 0 {
+		s.AcceptLosses()
+	}
 	if s.Plan.Groups && s.groups.Act() {
 		return
 	}

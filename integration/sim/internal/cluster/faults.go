@@ -10,7 +10,6 @@ import (
 // AdvanceScenarios takes the next step of the faults that consist of several steps.
 func (w *World) AdvanceScenarios() {
 	w.advanceFullStop()
-	w.acceptLosses()
 	w.endPowerLossTrigger()
 }
 

@@ -52,12 +52,9 @@ func (p *Replica) observeTail(state *image.Partition) {
 	p.Broker.ledger.Observe(p.Broker.ID, state, loss.OfRecords(loss.LostTail, p.TopicID, p.Name, p.Log.LogEnd(), kafka.NoOffset, p.Broker.WallClock()))
 }
 
-// acceptLosses simulates an operator who runs `kvorum cluster losses accept --all`. That gives up no replica, so it excuses the loss of no record that a
+// AcceptLosses simulates an operator who runs `kvorum cluster losses accept --all`. That gives up no replica, so it excuses the loss of no record that a
 // disk still has. Only plans with full stops destroy more than the durability guarantee covers, so no other plan may need the operator.
-func (w *World) acceptLosses() {
-	if w.Step%256 != 0 {
-		return
-	}
+func (w *World) AcceptLosses() {
 	c := w.activeController()
 	if c == nil {
 		return
