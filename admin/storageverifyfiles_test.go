@@ -48,8 +48,8 @@ func TestVerifyChecksEveryFileOfADirectory(t *testing.T) {
 	}
 	expect()
 	for _, name := range []string{
-		"kvorum-incarnation", "kvorum-metadata-mark", "kvorum-scrub-state", "kvorum-remote-catalog.0", "kvorum-remote-catalog.old", "kvorum-set-aside-01.records",
-		"kvorum-unknown", "kvorum-0/kvorum-unknown",
+		"kvorum-incarnation", "kvorum-metadata-mark", "kvorum-scrub-state", "kvorum-remote-catalog.0", "kvorum-remote-catalog.old",
+		"kvorum-set-aside-01.records", "kvorum-unknown", "kvorum-0/kvorum-unknown",
 	} {
 		must(os.WriteFile(filepath.Join(dir, name), []byte("damaged"), 0o644))
 		expect(name)
