@@ -10,6 +10,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 )
 
 // ownRequests returns one request for each kvorum-specific API, with all fields set.
@@ -92,6 +93,7 @@ func TestOwnRequests(t *testing.T) {
 	logs := &GetReplicaLogInfoResponse{BrokerEpoch: 1 << 40,
 		Topics: []GetReplicaLogInfoResponseTopic{{TopicID: [16]byte{15: 1}, Partitions: []GetReplicaLogInfoResponseTopicPartition{
 			{Partition: 1, LastWrittenLeaderEpoch: 2, CurrentLeaderEpoch: 3, LogEndOffset: 1 << 33, ErrorCode: 4},
+			{Partition: 2, Lost: &loss.Tail{Committed: 5, Flushed: 4}, Unflushed: true, Gap: &loss.Gap{From: 1, End: 1 << 33, Committed: 5}},
 			{Partition: 5, LastWrittenLeaderEpoch: -1, HighWatermark: 1 << 34, Epochs: []kafka.EpochStart{{Epoch: 1, Start: 2}, {Epoch: 3, Start: 1 << 33}}},
 		}}}}
 	read := &GetReplicaLogInfoResponse{}

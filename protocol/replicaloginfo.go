@@ -93,6 +93,8 @@ type GetReplicaLogInfoResponseTopicPartition struct {
 	// tagged fields, which release 0.10.0 omits.
 	Lost      *loss.Tail
 	Unflushed bool
+	// Gap is set if the log is incomplete. The fields above then describe only its intact prefix. It is also a tagged field, which release 0.10.0 omits.
+	Gap *loss.Gap
 }
 
 // Default does nothing. Failure calls it by reflection on every response element.
@@ -151,11 +153,12 @@ const (
 	tagHighWatermark = 1
 	tagLost          = 2 // the committed and the flushed offset, or empty
 	tagUnflushed     = 3
+	tagGap           = 4 // the first offset that may be missing, the log end offset and the high watermark, or empty
 	epochStartSize   = 4 + 8
 )
 
 func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte {
-	dst = kbin.AppendUvarint(append(dst, 4, tagEpochs), uint32(len(p.Epochs)*epochStartSize))
+	dst = kbin.AppendUvarint(append(dst, 5, tagEpochs), uint32(len(p.Epochs)*epochStartSize))
 	for _, e := range p.Epochs {
 		dst = kbin.AppendInt64(kbin.AppendInt32(dst, int32(e.Epoch)), int64(e.Start))
 	}
@@ -165,7 +168,12 @@ func (p *GetReplicaLogInfoResponseTopicPartition) appendTags(dst []byte) []byte 
 	} else {
 		dst = kbin.AppendInt64(kbin.AppendInt64(append(dst, tagLost, 16), int64(p.Lost.Committed)), int64(p.Lost.Flushed))
 	}
-	return kbin.AppendBool(append(dst, tagUnflushed, 1), p.Unflushed)
+	dst = kbin.AppendBool(append(dst, tagUnflushed, 1), p.Unflushed)
+	if p.Gap == nil {
+		return append(dst, tagGap, 0)
+	}
+	dst = kbin.AppendInt64(append(dst, tagGap, 24), int64(p.Gap.From))
+	return kbin.AppendInt64(kbin.AppendInt64(dst, int64(p.Gap.End)), int64(p.Gap.Committed))
 }
 
 // readTags reads the replica's tagged fields and skips unknown tags.
@@ -184,6 +192,10 @@ func (p *GetReplicaLogInfoResponseTopicPartition) readTags(b *kbin.Reader) {
 			}
 		case tagUnflushed:
 			p.Unflushed = value.Bool()
+		case tagGap:
+			if len(value.Src) > 0 {
+				p.Gap = &loss.Gap{From: kafka.Offset(value.Int64()), End: kafka.Offset(value.Int64()), Committed: kafka.Offset(value.Int64())}
+			}
 		}
 	})
 }

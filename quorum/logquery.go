@@ -103,7 +103,7 @@ func logEnds(requested []controller.PartitionKey,
 				reported[key] = controller.LogEnd{
 					Broker: kafka.BrokerEpoch(resp.BrokerEpoch), Current: kafka.LeaderEpoch(p.CurrentLeaderEpoch),
 					Last:   kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LastWrittenLeaderEpoch), Offset: kafka.Offset(p.LogEndOffset)},
-					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark), Lost: p.Lost, Unflushed: p.Unflushed,
+					Epochs: p.Epochs, HighWatermark: kafka.Offset(p.HighWatermark), Lost: p.Lost, Unflushed: p.Unflushed, Gap: p.Gap,
 				}
 			}
 		}

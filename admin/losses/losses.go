@@ -30,7 +30,7 @@ type Entry struct {
 }
 
 // Unaccepted reports whether the loss keeps its partition offline.
-func (e Entry) Unaccepted() bool { return e.Cause == loss.UnacceptedTail }
+func (e Entry) Unaccepted() bool { return e.Cause.Unaccepted() }
 
 // List returns the losses in the metadata log and those that running brokers keep, ordered by topic and partition. If a node does not respond, it returns
 // the other nodes' losses together with an error.
@@ -44,12 +44,15 @@ func List(ctx context.Context, cl connection.Cluster) ([]Entry, error) {
 	found, failures := make([][]Entry, len(brokers)), make([]error, len(brokers))
 	conn.EachBroker(brokers, func(i int, b *cluster.BrokerInfo) {
 		if b.Answers() {
-			found[i], failures[i] = listKept(ctx, c, b)
+			found[i], _, failures[i] = listOfBroker(ctx, c, b, Entry{KeptBy: new(b.ID), address: b.Address()}, loss.Query{Kept: true})
 		}
 	})
 	recorded, err := listRecorded(ctx, c)
-	if err != nil && !errors.Is(err, conn.ErrNotServed) {
-		failures = append(failures, fmt.Errorf("the active controller did not list its losses: %w", err))
+	if errors.Is(err, conn.ErrNotServed) {
+		recorded, err = listReplicated(ctx, c, brokers)
+	}
+	if err != nil {
+		failures = append(failures, fmt.Errorf("the losses in the metadata log were not listed: %w", err))
 	}
 	all := append([]Entry{}, slices.Concat(recorded, slices.Concat(found...))...)
 	slices.SortStableFunc(all, func(a, b Entry) int {
@@ -61,14 +64,27 @@ func List(ctx context.Context, cl connection.Cluster) ([]Entry, error) {
 // listRecorded returns the losses in the metadata log.
 func listRecorded(ctx context.Context, c *conn.Cluster) ([]Entry, error) {
 	client := conn.ControllerClient{Cluster: c, Key: protocol.KeyDescribeLosses}
-	return pages(Entry{}, func(q loss.Query, page *loss.Page) error { return client.Query(ctx, "", q, page) })
+	return pages(Entry{}, loss.Query{}, func(q loss.Query, page *loss.Page) error { return client.Query(ctx, "", q, page) })
 }
 
-// listKept returns the losses that a broker keeps. Apache Kafka and earlier releases keep none.
-func listKept(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo) (kept []Entry, _ error) {
-	serves, err := c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeyDescribeLosses)
-	if serves {
-		kept, err = pages(Entry{KeptBy: new(b.ID), address: b.Address()}, func(q loss.Query, page *loss.Page) error {
+// listReplicated returns the losses in the metadata log of the first broker that can list them. Apache Kafka and earlier releases cannot.
+func listReplicated(ctx context.Context, c *conn.Cluster, brokers []cluster.BrokerInfo) (_ []Entry, failed error) {
+	for i := range brokers {
+		if b := &brokers[i]; b.Answers() {
+			all, serves, err := listOfBroker(ctx, c, b, Entry{}, loss.Query{Local: true})
+			if serves && err == nil {
+				return all, nil
+			}
+			failed = cmp.Or(failed, err)
+		}
+	}
+	return nil, failed
+}
+
+// listOfBroker returns the losses that a broker lists itself. serves is false for Apache Kafka and earlier releases, which keep none.
+func listOfBroker(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo, template Entry, first loss.Query) (all []Entry, serves bool, err error) {
+	if serves, err = c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeyDescribeLosses); serves {
+		all, err = pages(template, first, func(q loss.Query, page *loss.Page) error {
 			document, err := queryBroker(ctx, c, b.Address(), protocol.KeyDescribeLosses, "", q)
 			if err != nil {
 				return err
@@ -77,14 +93,14 @@ func listKept(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo) (kept
 		})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("broker %d did not list its losses: %w", b.ID, err)
+		return nil, serves, fmt.Errorf("broker %d did not list its losses: %w", b.ID, err)
 	}
-	return kept, nil
+	return all, serves, nil
 }
 
 // pages reads all pages of one node. Each entry is a copy of template.
-func pages(template Entry, query func(loss.Query, *loss.Page) error) (all []Entry, _ error) {
-	for q := (loss.Query{Kept: template.KeptBy != nil}); ; {
+func pages(template Entry, q loss.Query, query func(loss.Query, *loss.Page) error) (all []Entry, _ error) {
+	for {
 		var page loss.Page
 		if err := query(q, &page); err != nil {
 			return nil, err
@@ -93,8 +109,11 @@ func pages(template Entry, query func(loss.Query, *loss.Page) error) (all []Entr
 			if template.String() <= q.After {
 				return nil, fmt.Errorf("the list does not continue after %s", q.After)
 			}
-			all = append(all, template)
 			q.After = template.String()
+			if template.Overtaken {
+				template.Cause = template.Cause.AfterElection()
+			}
+			all = append(all, template)
 		}
 		if !page.More || len(page.Losses) == 0 {
 			return all, nil
@@ -158,6 +177,9 @@ func Clear(ctx context.Context, c connection.Cluster, entries []Entry) error {
 func alter(ctx context.Context, c *conn.Cluster, action string, entries []Entry) error {
 	byAddress := map[string][]loss.Loss{}
 	for _, e := range entries {
+		if e.Overtaken { // The table has the entry under the cause that it had before the election.
+			e.Cause = e.Cause.BeforeElection()
+		}
 		byAddress[e.address] = append(byAddress[e.address], e.Loss)
 	}
 	client := conn.ControllerClient{Cluster: c, Key: protocol.KeyAlterLosses}

@@ -26,7 +26,7 @@ func (h *Handlers) getReplicaLogInfo(_ context.Context, c *call, req *protocol.G
 			out.Partitions[j] = protocol.GetReplicaLogInfoResponseTopicPartition{
 				Partition: id, LastWrittenLeaderEpoch: int32(end.Last.Epoch), CurrentLeaderEpoch: int32(end.Current),
 				LogEndOffset: int64(end.Last.Offset), ErrorCode: int16(errcode.CodeOf(err)), Epochs: end.Epochs,
-				HighWatermark: int64(end.HighWatermark), Lost: end.Lost, Unflushed: end.Unflushed,
+				HighWatermark: int64(end.HighWatermark), Lost: end.Lost, Unflushed: end.Unflushed, Gap: end.Gap,
 			}
 		}
 	}

@@ -2,8 +2,10 @@ package handler
 
 import (
 	"context"
+	"slices"
 
 	"kvorum/listener"
+	"kvorum/metadatalog/losses"
 	"kvorum/protocol"
 	"kvorum/protocol/loss"
 )
@@ -11,11 +13,14 @@ import (
 // describeLosses handles a kvorum-specific request. The broker lists the losses that it keeps, and the active controller lists the others.
 func (h *Handlers) describeLosses(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*protocol.DocumentRequest)
-	if q := new(loss.Query); req.Decode(q) == nil && !q.Kept {
+	if q := new(loss.Query); req.Decode(q) == nil && !q.Kept && !q.Local {
 		return h.forward(ctx, c)
 	}
 	return listener.Reply(serveScrubbing(c, req, func(q loss.Query) (any, []byte, error) {
-		return loss.PageOf(h.cfg.Replicas.Ledger().Kept(), q), nil, nil
+		if q.Local {
+			return losses.Page(c.image, q), nil, nil
+		}
+		return loss.PageOf(slices.Values(h.cfg.Replicas.Ledger().Kept()), q), nil, nil
 	})), nil
 }
 

@@ -67,7 +67,7 @@ func TestBrokerKeepsOnlyTheLostTailThatNoControllerHasSeen(t *testing.T) {
 			l.NoteTail(partition, loss.Tail{Committed: 60})
 			l.ReportTail(partition, test.reported)
 			for _, state := range test.states {
-				l.Observe(self, state, elected)
+				l.Observe(self, state, elected, false)
 			}
 			l.Save()
 			l = open(t, l.lines)
@@ -84,7 +84,7 @@ func TestBrokerKeepsOnlyTheLostTailThatNoControllerHasSeen(t *testing.T) {
 
 func TestFullDiskFailsOnlyTheSaveOfAChange(t *testing.T) {
 	l := New(func() error { return syscall.ENOSPC }, slog.New(slog.DiscardHandler))
-	if l.Observe(self, &image.Partition{Leader: self}, elected); l.Load(nil) != nil || !l.Save() {
+	if l.Observe(self, &image.Partition{Leader: self}, elected, false); l.Load(nil) != nil || !l.Save() {
 		t.Error("a ledger without a change needs the disk")
 	}
 	if l.NoteTail(partition, loss.UnknownTail); l.Save() {
@@ -92,20 +92,13 @@ func TestFullDiskFailsOnlyTheSaveOfAChange(t *testing.T) {
 	}
 }
 
-func TestGapRetractsOnlyItsOwnEvidence(t *testing.T) {
-	l := open(t, nil)
-	l.NoteTail(partition, loss.Tail{Committed: 60})
-	if l.RetractTail(partition, 59); l.ReportTail(partition, true) == nil {
-		t.Error("a log that is shorter than its checkpoint has no evidence")
-	}
-	l.Save()
-	restarted := open(t, l.lines)
-	restarted.NoteTail(partition, loss.Tail{})
-	if restarted.RetractTail(partition, 60); restarted.ReportTail(partition, true) == nil {
-		t.Error("the evidence of an earlier process is gone")
-	}
-	if l.RetractTail(partition, 60); l.ReportTail(partition, true) != nil {
-		t.Error("a log that reaches its checkpoints has evidence")
+func TestIncompleteLogHasALostTailOnlyBelowItsCheckpoint(t *testing.T) {
+	for committed, kept := range map[kafka.Offset]int{40: 0, 41: 1} {
+		l := open(t, nil)
+		l.NoteTail(partition, loss.Tail{Committed: committed})
+		if l.Observe(self, &image.Partition{Leader: self, ISR: []kafka.BrokerID{self}}, elected, true); len(l.Kept()) != kept {
+			t.Errorf("with the checkpoint %d, the broker keeps %+v", committed, l.Kept())
+		}
 	}
 }
 

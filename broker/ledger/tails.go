@@ -18,8 +18,6 @@ type tail struct {
 	// Followed is true if another replica has led since the loss.
 	Followed bool `json:"followed,omitempty"`
 
-	// single is true if this process has found the only loss that the entry covers.
-	single bool
 	// reported is true if a controller that records losses has received the evidence since the partition last had a leader.
 	reported bool
 }
@@ -29,19 +27,10 @@ func (l *Ledger) NoteTail(p statetable.Partition, evidence loss.Tail) {
 	defer l.changed()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	old, known := l.tails[p]
-	if known {
+	if old, known := l.tails[p]; known {
 		evidence = evidence.Merge(old.Tail)
 	}
-	l.tails[p] = tail{Topic: p.Topic, Partition: p.Partition, Tail: evidence, single: !known}
-}
-
-// RetractTail undoes NoteTail for a log whose fault has turned out to be before its end, unless the log is also shorter than its checkpoints.
-func (l *Ledger) RetractTail(p statetable.Partition, end kafka.Offset) {
-	l.RemoveTails(func(other statetable.Partition) bool {
-		t := l.tails[other]
-		return other == p && t.single && end >= max(t.Committed, t.Flushed)
-	})
+	l.tails[p] = tail{Topic: p.Topic, Partition: p.Partition, Tail: evidence}
 }
 
 // RemoveTails forgets the evidence of the partitions for which obsolete returns true. obsolete must not call the Ledger.
@@ -68,8 +57,9 @@ func (l *Ledger) ReportTail(p statetable.Partition, recorded bool) *loss.Tail {
 }
 
 // Observe advances a replica's evidence when its broker applies a partition's state. If the replica is elected by a controller that has not seen the
-// evidence, Observe keeps the loss itself. elected is that loss, without its end offset.
-func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected loss.Loss) {
+// evidence, Observe keeps the loss itself. elected is that loss, without its end offset. The loss of an incomplete log covers its end too, so such a log
+// has a lost tail only if it is shorter than its checkpoint.
+func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected loss.Loss, incomplete bool) {
 	p := statetable.Partition{Topic: elected.TopicID, Partition: elected.Partition}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -88,6 +78,8 @@ func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected lo
 	if state.Leader == self && !t.reported && (!t.Followed || state.Recovery == image.Recovering) {
 		if t.Committed > elected.From {
 			elected.To = t.Committed
+		} else if incomplete {
+			return
 		}
 		l.merge(elected)
 	}

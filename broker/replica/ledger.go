@@ -5,6 +5,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	recorded "kvorum/metadatalog/losses"
 	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/loss"
 )
@@ -41,7 +42,20 @@ func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
 // observeTail shows a state of the partition to the ledger.
 func (p *Partition) observeTail(state *image.Partition) {
 	ps := p.owner
-	ps.ledger.Observe(ps.self, state, loss.OfRecords(loss.LostTail, p.topicID, p.name, p.Log().LogEnd(), kafka.NoOffset, ps.clock.Now().UnixMilli()))
+	_, incomplete := p.Log().Gap()
+	ps.ledger.Observe(ps.self, state, p.lossFrom(loss.LostTail, p.Log().LogEnd()), incomplete)
+}
+
+// acceptGap makes an incomplete log the partition's history. That removes the evidence, so the broker first keeps the loss, unless a controller has it.
+func (p *Partition) acceptGap(from kafka.Offset) error {
+	if found := p.lossFrom(loss.IncompleteLog, from); !recorded.Covers(p.owner.image.Load(), found) {
+		p.owner.ledger.Add(found)
+	}
+	return p.Log().AcceptGap()
+}
+
+func (p *Partition) lossFrom(cause loss.Cause, from kafka.Offset) loss.Loss {
+	return loss.OfRecords(cause, p.topicID, p.name, from, kafka.NoOffset, p.owner.clock.Now().UnixMilli())
 }
 
 func (p *Partition) ledgerKey() statetable.Partition {

@@ -16,6 +16,8 @@ type LogEnd struct {
 	Epochs []kafka.EpochStart
 	// HighWatermark proves that the records below it are committed.
 	HighWatermark kafka.Offset
+	// Gap is set if the log is incomplete.
+	Gap *loss.Gap
 	// Lost and Unflushed are the results of Partition.LostTail. Partition.LogEnd does not set them.
 	Lost      *loss.Tail
 	Unflushed bool
@@ -37,5 +39,9 @@ func (p *Partition) LogEnd() (LogEnd, error) {
 	if last.Epoch == kafka.NoEpoch { // A log without an intact prefix must not outrank another log by its high watermark.
 		committed = 0
 	}
-	return LogEnd{Current: current, Last: last, Epochs: epochs, HighWatermark: committed}, nil
+	end := LogEnd{Current: current, Last: last, Epochs: epochs, HighWatermark: committed}
+	if from, ok := p.Log().Gap(); ok {
+		end.Gap = &loss.Gap{From: from, End: p.Log().LogEnd(), Committed: p.position().HighWatermark}
+	}
+	return end, nil
 }

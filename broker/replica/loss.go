@@ -312,7 +312,7 @@ func (p *Partition) closeGap(a assignment) bool {
 	switch {
 	case !ok || a.state.Leader == kafka.NoLeader:
 	case a.state.Leader == p.owner.self:
-		if err := p.Log().AcceptGap(); err != nil {
+		if err := p.acceptGap(gap); err != nil {
 			fault = p.owner.failed(p, err)
 		}
 	default:

@@ -16,8 +16,10 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	recorded "kvorum/metadatalog/losses"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/loss"
 )
 
 // renewals stands in for the broker's lifecycle. Every loss requires a registration as the incarnation renewedID.
@@ -66,6 +68,30 @@ func TestRecordsThatOnlyAnIncompleteLogHasAreSetAside(t *testing.T) {
 	w.recordLosses()
 	if all := w.ps.TruncationGuard().List(); len(all) != 1 || !all[0].Committed || all[0].StartOffset != 4 || all[0].EndOffset != 6 {
 		t.Errorf("set aside: %+v, want the committed offsets 4 to 6", all)
+	}
+}
+
+func TestIncompleteLogReportsItsGapAndKeepsALossThatNoControllerHas(t *testing.T) {
+	for _, cause := range []loss.Cause{loss.SkippedRecords, loss.IncompleteLog, loss.UnacceptedGap} {
+		w := newWorld(t)
+		w.createLocalTopic("a", 1)
+		for range 3 {
+			w.mustProduce("a", 2)
+		}
+		p := w.ps.known(tp("a", 0))
+		if err := p.Log().MarkGap(2); err != nil {
+			t.Fatal(err)
+		}
+		if end, err := p.LogEnd(); err != nil || end.Last.Offset != 2 || end.Gap == nil || *end.Gap != (loss.Gap{From: 2, End: 6, Committed: 6}) {
+			t.Errorf("the log reports %+v with the gap %+v, %v", end, end.Gap, err)
+		}
+		entry := p.lossFrom(cause, 2)
+		w.publish(recorded.Table.Put(entry.Key, entry).Record, elect("a", 0, self))
+		kept := w.ps.Ledger().Kept()
+		keeps := len(kept) == 1 && kept[0].Cause == loss.IncompleteLog && kept[0].From == 2
+		if _, incomplete := p.Log().Gap(); incomplete || keeps != (cause == loss.SkippedRecords) {
+			t.Errorf("with a recorded %s, the leader keeps %+v, and has a gap: %t", cause, kept, incomplete)
+		}
 	}
 }
 

@@ -318,9 +318,6 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if loss := p.lossOf(l, im); loss != nil {
 		ps.losses.set(p, *loss, lossHeld)
 	}
-	if _, gap := l.Gap(); gap {
-		ps.ledger.RetractTail(p.ledgerKey(), l.LogEnd())
-	}
 	p.log.Store(l)
 	ps.journal.read(p.logDirectory())
 	if to, moving := p.rebuild.ResumeMove(); !moving || to != wanted { // otherwise the controllers already know the move's target

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -115,6 +116,62 @@ func TestLostLogStaysOfflineUntilAcceptedAndFailsHealthUntilCleared(t *testing.T
 	done(t, "cluster", "losses", "clear", "--all", "--yes", "-b", broker)
 	c.restart()
 	c.await()
+}
+
+// loseSegmentAndManifest gives a new topic one segment per record, and restarts the node without the segment at offset 2 and the manifest.
+func (c *lossCluster) loseSegmentAndManifest(topic string) {
+	done(c.t, "topic", "create", topic, "--partitions", "1", "-c", "segment.ms=1", "-b", c.Bootstrap)
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer client.Close()
+	start := time.Now()
+	for i := range 5 {
+		record := &kgo.Record{Topic: topic, Timestamp: start.Add(time.Duration(i) * time.Second)}
+		if err := client.ProduceSync(c.t.Context(), record).FirstErr(); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	segment := filepath.Join(topic+"-0", "00000000000000000002")
+	c.restart(segment+".log", segment+".index", segment+".timeindex", filepath.Join(topic+"-0", "kvorum-manifest"))
+}
+
+func TestIncompleteLogStaysOfflineUntilAccepted(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t)
+	c.loseSegmentAndManifest("orders")
+	c.await("orders-0 unaccepted-gap 2 and later")
+	c.restart()
+	c.await("orders-0 unaccepted-gap 2 and later")
+	done(t, "cluster", "losses", "accept", "orders", "--yes", "-b", c.Bootstrap)
+	if offset := c.produce("orders", 1); offset != 5 {
+		t.Errorf("orders continues at offset %d", offset)
+	}
+	c.await("orders-0 incomplete-log 2 and later")
+	done(t, "cluster", "losses", "clear", "orders", "--yes", "-b", c.Bootstrap)
+	c.restart()
+	c.await()
+}
+
+func TestUnacceptedLossOfADeletedTopicStaysUntilCleared(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t)
+	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
+	c.produce("orders", 10)
+	c.restart("orders-0")
+	c.await("orders-0 unaccepted-tail 0 to at least 9")
+	done(t, "topic", "delete", "orders", "--yes", "-b", c.Bootstrap)
+	c.await("orders-0 lost-tail 0 to at least 9")
+	done(t, "cluster", "losses", "clear", "orders", "--yes", "-b", c.Bootstrap)
+	c.await()
+}
+
+func TestBrokerReportsAnIncompleteLogIfTheControllerComparesNoLogs(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t, kvorumtest.Property("unclean.recovery.manager.enabled", "false"))
+	c.loseSegmentAndManifest("orders")
+	c.await("orders-0 incomplete-log 2 and later")
 }
 
 func TestBrokerReportsALostTailIfTheControllerComparesNoLogs(t *testing.T) {

@@ -60,7 +60,7 @@ func lossChange(before, after *string) string {
 	if l.Accepted && after != nil {
 		return "Loss of " + l.Subject() + " accepted"
 	}
-	if l.Cause == loss.UnacceptedTail {
+	if l.Cause.Unaccepted() {
 		return "Partition " + l.Subject() + either(after == nil, " no longer waits", " waits") + " for an operator to accept a loss"
 	}
 	return "Loss of " + l.Subject() + " (" + string(l.Cause) + ")" + either(after == nil, " cleared", " recorded")

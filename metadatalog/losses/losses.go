@@ -6,9 +6,11 @@ package losses
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
@@ -21,16 +23,29 @@ import (
 var Table = statetable.New[loss.Key, loss.Loss]("losses", loss.Key.String, loss.ParseKey)
 
 // All returns the losses in the order of their keys' text. An entry that cannot be decoded is a loss about which only its key is known.
-func All(im *image.Image) (all []loss.Loss) {
-	if c := im.Config(Table.Resource()); c != nil {
+func All(im *image.Image) []loss.Loss { return slices.Collect(after(im, "")) }
+
+// Page returns the page that a query selects. It decodes no other entries, except the one that follows the page.
+func Page(im *image.Image, q loss.Query) loss.Page { return loss.PageOf(after(im, q.After), q) }
+
+// after yields the losses whose keys' text is greater than start.
+func after(im *image.Image, start string) iter.Seq[loss.Loss] {
+	return func(yield func(loss.Loss) bool) {
+		c := im.Config(Table.Resource())
+		if c == nil {
+			return
+		}
 		for _, name := range c.Keys() {
+			if name <= start {
+				continue
+			}
 			if key, err := loss.ParseKey(name); err == nil {
-				l, _ := Get(im, key)
-				all = append(all, l)
+				if l, _ := Get(im, key); !yield(l) {
+					return
+				}
 			}
 		}
 	}
-	return all
 }
 
 // Get returns the entry with a key, and whether it exists.
@@ -38,10 +53,24 @@ func Get(im *image.Image, key loss.Key) (loss.Loss, bool) {
 	if im.Config(Table.Resource()) == nil { // Every election calls Get, and the table is usually empty.
 		return loss.Loss{}, false
 	}
-	if l, ok := Table.Get(im, key); ok && l.Key == key {
-		return l, true
+	l, found := Table.Get(im, key)
+	if !found || l.Key != key {
+		l, found = loss.Loss{Key: key, From: -1, To: -1}, Table.Has(im, key)
 	}
-	return loss.Loss{Key: key, From: -1, To: -1}, Table.Has(im, key)
+	if found && key.Cause.Unaccepted() {
+		// A leader that has come and gone has started two epochs.
+		part := im.Partition(key.TopicID, key.Partition)
+		l.Overtaken = part == nil || part.Leader != kafka.NoLeader || part.LeaderEpoch > l.LeaderEpoch+1
+	}
+	return l, found
+}
+
+// Covers reports whether the table has an entry, accepted or not, that starts at or before a loss.
+func Covers(im *image.Image, l loss.Loss) bool {
+	return slices.ContainsFunc([]loss.Cause{l.Cause, l.Cause.BeforeElection()}, func(cause loss.Cause) bool {
+		entry, found := Get(im, l.As(cause).Key)
+		return found && entry.From <= l.From
+	})
 }
 
 // Record returns the records that merge a loss into the table. There are none if the table already covers it.
@@ -72,6 +101,7 @@ func CheckChange(subject string, c loss.Change, get func(loss.Key) (loss.Loss, b
 // causes has the summary and the impact of each cause.
 var causes = map[loss.Cause][2]string{
 	loss.LostTail:        {"records at the end of a log are lost", "consumers cannot read those records, and their offsets are used again"},
+	loss.IncompleteLog:   {"a partition has continued with an incomplete log", "consumers skip the missing records, and the offsets of any at its end are used again"},
 	loss.UncleanElection: {"an unclean election gave up replicas", "the records that only those replicas had are lost, and their offsets are used again"},
 	loss.SkippedRecords:  {"corrupt records were skipped", "consumers cannot read those records"},
 	loss.RemoteSegment:   {"a remote segment had a missing or corrupt object", "its records are lost, unless they were uploaded again or restored"},
@@ -81,11 +111,14 @@ var causes = map[loss.Cause][2]string{
 // maxNamed limits the losses that the summary of a problem describes.
 const maxNamed = 3
 
-// Problems returns one problem for each cause among the losses. A partition with an unaccepted tail is reported as offline instead.
+// Problems returns one problem for each cause among the losses. A partition that waits for an operator is reported as offline instead.
 func Problems(all []loss.Loss) (problems []problem.Problem) {
 	byCause, order := map[loss.Cause][]loss.Loss{}, []loss.Cause{}
 	for _, l := range all {
-		if l.Cause != loss.UnacceptedTail {
+		if l.Overtaken {
+			l = l.As(l.Cause.AfterElection())
+		}
+		if !l.Cause.Unaccepted() {
 			byCause[l.Cause] = append(byCause[l.Cause], l)
 			order = append(order, l.Cause)
 		}
@@ -95,6 +128,18 @@ func Problems(all []loss.Loss) (problems []problem.Problem) {
 		problems = append(problems, problemOf(cause, byCause[cause]))
 	}
 	return problems
+}
+
+// BrokerProblems returns the problems that a broker reports from its own image. There are none if every controller is known to report them when it is
+// active, because a broker's image can still have a loss that was just cleared.
+func BrokerProblems(im *image.Image) []problem.Problem {
+	controllers := slices.Collect(im.Controllers())
+	// One release has introduced both the history ID and this table.
+	ignoresLosses := func(c *image.Controller) bool { return !image.HasFeature(c.Features, image.FeatureHistory) }
+	if len(controllers) > 0 && !slices.ContainsFunc(controllers, ignoresLosses) {
+		return nil
+	}
+	return Problems(All(im))
 }
 
 func problemOf(cause loss.Cause, all []loss.Loss) problem.Problem {

@@ -1,5 +1,7 @@
 package loss
 
+import "iter"
+
 // MaxPerRequest limits the losses in a request or a response.
 const MaxPerRequest = 1000
 
@@ -12,6 +14,8 @@ type Report struct {
 type Query struct {
 	// Kept selects the losses that the receiving broker keeps because no controller has recorded them. Otherwise the active controller responds.
 	Kept bool `json:"kept,omitempty"`
+	// Local selects the losses in the receiving broker's copy of the metadata, for the case that the active controller does not know the request.
+	Local bool `json:"local,omitempty"`
 	// After is the key of the last loss in the previous response.
 	After string `json:"after,omitempty"`
 }
@@ -23,10 +27,10 @@ type Page struct {
 	More bool `json:"more,omitempty"`
 }
 
-// PageOf returns the page of sorted that a query selects.
-func PageOf(sorted []Loss, q Query) Page {
+// PageOf returns the page of sorted that a query selects. It reads at most one loss beyond the page.
+func PageOf(sorted iter.Seq[Loss], q Query) Page {
 	page := Page{Losses: []Loss{}}
-	for _, l := range sorted {
+	for l := range sorted {
 		if l.String() <= q.After {
 			continue
 		}

@@ -23,6 +23,10 @@ const (
 	UnacceptedTail Cause = "unaccepted-tail"
 	// LostTail is a partition that has continued without the records at the end of its log.
 	LostTail Cause = "lost-tail"
+	// UnacceptedGap is a partition that stays offline because its best log is incomplete. The entry ends when the partition has a leader.
+	UnacceptedGap Cause = "unaccepted-gap"
+	// IncompleteLog is a partition that has continued with a log in which any record from some offset on may be missing.
+	IncompleteLog Cause = "incomplete-log"
 	// UncleanElection is an election that gave up replicas which may have had more records.
 	UncleanElection Cause = "unclean-election"
 	// SkippedRecords is a corrupt range that an operator has replaced with empty batches.
@@ -32,6 +36,31 @@ const (
 	// AuditEvents is a node that has dropped audit events.
 	AuditEvents Cause = "audit-events"
 )
+
+// Unaccepted reports whether an entry with the cause keeps its partition offline.
+func (c Cause) Unaccepted() bool { return c != c.AfterElection() }
+
+// AfterElection returns the cause that an unaccepted loss has once the partition has continued. It returns any other cause unchanged.
+func (c Cause) AfterElection() Cause {
+	switch c {
+	case UnacceptedTail:
+		return LostTail
+	case UnacceptedGap:
+		return IncompleteLog
+	}
+	return c
+}
+
+// BeforeElection is the inverse of AfterElection.
+func (c Cause) BeforeElection() Cause {
+	switch c {
+	case LostTail:
+		return UnacceptedTail
+	case IncompleteLog:
+		return UnacceptedGap
+	}
+	return c
+}
 
 // Key identifies an entry. It has a node if the cause is AuditEvents, and a partition otherwise.
 type Key struct {
@@ -70,8 +99,19 @@ type Loss struct {
 	// FirstMs and LastMs are the wall-clock times at which the first and the latest loss were found.
 	FirstMs int64 `json:"first_ms"`
 	LastMs  int64 `json:"last_ms"`
-	// Accepted is set in an UnacceptedTail entry between the operator's request and the election.
+	// Accepted is set in an unaccepted entry between the operator's request and the election.
 	Accepted bool `json:"accepted,omitempty"`
+	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader.
+	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
+	// Overtaken is true if an unaccepted entry no longer keeps its partition offline, because the topic was deleted or a controller that does not know the
+	// table has elected a leader. The loss then counts as one with the cause Cause.AfterElection. The field is derived from the metadata, and is not stored.
+	Overtaken bool `json:"overtaken,omitempty"`
+}
+
+// As returns the same records as a loss with another cause.
+func (l Loss) As(cause Cause) Loss {
+	l.Cause = cause
+	return Loss{Key: l.Key, Topic: l.Topic, From: l.From, To: l.To, FirstMs: l.FirstMs, LastMs: l.LastMs}
 }
 
 // OfRecords returns a loss of a partition's records. An end that is not after from counts as unknown.
@@ -138,4 +178,12 @@ func (t Tail) Merge(other Tail) Tail {
 // HasFlushed reports whether a log with the given end offset is known to have every record that was flushed.
 func (t Tail) HasFlushed(end kafka.Offset) bool {
 	return t.Flushed != kafka.NoOffset && end >= t.Flushed
+}
+
+// Gap is a replica's evidence that its log is incomplete: it has a gap that nothing explains, has diverged, or lacks the state of its remote records.
+type Gap struct {
+	// From is the offset from which records may be missing, and End is the log end offset.
+	From, End kafka.Offset
+	// Committed is the replica's high watermark.
+	Committed kafka.Offset
 }

@@ -22,7 +22,7 @@ const (
 	reportsMissing
 	// operatorNeeded means that no automatic election is possible.
 	operatorNeeded
-	// tailLost means that the best log lacks records at its end, and no operator has accepted that.
+	// tailLost means that the best log is incomplete or lacks records at its end, and no operator has accepted that.
 	tailLost
 )
 
@@ -37,7 +37,7 @@ func AwaitingReplicas(img *image.Image, s *Settings, unreported []kafka.BrokerID
 			continue
 		}
 		reason, brokers := pass.change(ref, part).leaderlessReason(img)
-		if _, withheld := pass.unaccepted(ref); withheld && reason == reportsMissing {
+		if reason == reportsMissing && pass.withheld(ref) {
 			reason = tailLost
 		}
 		if reason == reportsMissing {
@@ -101,7 +101,7 @@ func (o leaderlessReason) problem(brokers []kafka.BrokerID) problem.Problem {
 		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
 		p.Remedy = "start as many of the replicas as possible, then request an unclean election"
 	case tailLost:
-		p.Summary = "records at the end of the best log are lost, so a leader would give their offsets to other records"
+		p.Summary = "the best log has lost records, so consumers would skip them, or a leader would give their offsets to other records"
 		p.Impact = "the partitions cannot be read or written until an operator accepts the loss"
 		p.Remedy = "see `kvorum cluster losses list`, restore the logs if a copy exists, and run `kvorum cluster losses accept`"
 	}

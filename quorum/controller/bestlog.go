@@ -27,6 +27,8 @@ type LogEnd struct {
 	Lost *loss.Tail
 	// Unflushed is true if the topic has opted out of flushing on this broker.
 	Unflushed bool
+	// Gap is set if the log is incomplete. Last, Epochs and HighWatermark then describe only its intact prefix.
+	Gap *loss.Gap
 }
 
 // LogEnds holds log reports by partition and broker.

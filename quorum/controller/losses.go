@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/losses"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
@@ -13,7 +12,7 @@ import (
 )
 
 // reportable lists the causes that a node can find by itself. Only an election finds the others.
-var reportable = []loss.Cause{loss.LostTail, loss.SkippedRecords, loss.RemoteSegment, loss.AuditEvents}
+var reportable = []loss.Cause{loss.LostTail, loss.IncompleteLog, loss.SkippedRecords, loss.RemoteSegment, loss.AuditEvents}
 
 // ReportLosses, a kvorum extension, records the losses that a node has found. Repeating a request is harmless.
 func ReportLosses(in Input, req *protocol.DocumentRequest) (Decision, *protocol.DocumentResponse) {
@@ -68,17 +67,9 @@ func DescribeLosses(in Input, req *protocol.DocumentRequest) *protocol.DocumentR
 		err = req.Decode(&q)
 	}
 	if res.ErrorCode, res.ErrorMessage = report(err); err == nil {
-		current := slices.DeleteFunc(losses.All(in.Image), func(l loss.Loss) bool { return l.Cause == loss.UnacceptedTail && !awaitsOperator(in.Image, l.Key) })
-		res.Document, _ = json.Marshal(loss.PageOf(current, q)) // A page always encodes.
+		res.Document, _ = json.Marshal(losses.Page(in.Image, q)) // A page always encodes.
 	}
 	return res
-}
-
-// awaitsOperator reports whether an entry still keeps its partition offline. It no longer does if the topic was deleted, or if a controller that does not
-// know the table has elected a leader.
-func awaitsOperator(img *image.Image, key loss.Key) bool {
-	part := img.Partition(key.TopicID, key.Partition)
-	return key.Cause == loss.UnacceptedTail && part != nil && leaderless(part)
 }
 
 // AlterLosses, a kvorum extension, accepts or removes the losses that an operator has reviewed. An accepted loss leads to a regular unclean recovery,
@@ -102,14 +93,15 @@ func alterLosses(in Input, req *protocol.DocumentRequest) (d Decision, _ *errcod
 		return d, err
 	}
 	for _, l := range c.Losses {
+		awaitsOperator := l.Cause.Unaccepted() && !l.Overtaken // CheckChange has compared l with the table.
 		switch {
 		case !losses.Table.Has(in.Image, l.Key):
 		case req.Subject == loss.AcceptSubject:
-			if l.Accepted = true; awaitsOperator(in.Image, l.Key) {
+			if l.Accepted = true; awaitsOperator {
 				d.Records = append(d.Records, losses.Table.Put(l.Key, l))
 				d.Recover = append(d.Recover, PartitionKey{l.TopicID, l.Partition})
 			}
-		case awaitsOperator(in.Image, l.Key):
+		case awaitsOperator:
 			return Decision{}, errcode.New(errcode.InvalidRequest, "Partition %s is offline. Accept its loss before you clear it.", l.Subject())
 		default:
 			d.Records = append(d.Records, losses.Table.Delete(l.Key))

@@ -62,6 +62,7 @@ type lostTails struct {
 	*fullOutage
 	reports   []tailReport
 	unflushed bool
+	gaps      map[kafka.BrokerID]*loss.Gap
 }
 
 func newLostTails(t *testing.T, configs map[string]string, reports ...tailReport) *lostTails {
@@ -101,6 +102,7 @@ func (s *lostTails) input() Input {
 	for i, r := range s.reports {
 		end := s.end(kafka.BrokerID(i+1), 0, r.end)
 		end.Lost, end.Unflushed = r.lost, s.unflushed
+		end.Gap = s.gaps[kafka.BrokerID(i+1)]
 		in.Logs[s.key][kafka.BrokerID(i+1)] = end
 	}
 	return in

@@ -10,14 +10,17 @@ import (
 	"kvorum/protocol/loss"
 )
 
-// A leader whose log lacks committed records at its end would give their offsets to other records. This file decides whether an election does that, and
-// records it (docs/internals/design/0034-manifests-losses-and-histories.md#recorded-losses).
+// A leader whose log lacks committed records at its end would give their offsets to other records, and the consumers of an incomplete log would skip
+// records. This file decides whether an election does that, and records it
+// (docs/internals/design/0034-manifests-losses-and-histories.md#recorded-losses).
 
 // shortfall is what the reports show about the log that an election would choose.
 type shortfall struct {
 	// compared is true if that log has reported. from is then its end offset, and to is the highest offset that is known to have been committed.
 	compared bool
 	from, to kafka.Offset
+	// gap is set if that log is incomplete.
+	gap *loss.Gap
 	// lostTail is true if records after from are missing or, for all that the in-sync replicas know, may be.
 	lostTail bool
 	// onlyUnflushed is true if the topic has opted out of flushing, and the log has every record that was flushed.
@@ -29,14 +32,15 @@ type shortfall struct {
 // shortfall compares the log of a new leader with the evidence of the replicas that have lost records.
 //
 // That evidence comes from checkpoints, so it understates the loss. Only a replica that was in sync and has lost nothing shows that no committed record is
-// missing. Without the ELR feature, the metadata does not tell which replicas were in sync, and every established replica counts.
+// missing. An incomplete log is no such replica, because it cannot prove its end.
+// Without the ELR feature, the metadata does not tell which replicas were in sync, and every established replica counts.
 func (r logReports) shortfall(img *image.Image, part *image.Partition, leader kafka.BrokerID) shortfall {
 	s := shortfall{compared: slices.Contains(r.reported, leader), from: kafka.NoOffset, to: kafka.NoOffset}
 	s.givesUp = slices.ContainsFunc(part.Replicas, func(id kafka.BrokerID) bool { return !slices.Contains(r.reported, id) && !declaredLost(img, part, id) })
 	if !s.compared {
 		return s
 	}
-	s.from = r.logs[leader].Last.Offset
+	s.from, s.gap = r.logs[leader].Last.Offset, r.logs[leader].Gap
 	inSync := slices.Concat(part.ISR, part.ELR, part.LastKnownELR)
 	if len(inSync) == 0 {
 		inSync = without(part.Replicas, part.Adding)
@@ -50,10 +54,18 @@ func (r logReports) shortfall(img *image.Image, part *image.Partition, leader ka
 			s.to = max(s.to, e.Lost.Committed)
 			flushed = max(flushed, min(e.Lost.Flushed, e.Lost.Committed))
 		}
-		if slices.Contains(inSync, id) {
+		if e.Gap != nil {
+			anyLost = true
+			s.to = max(s.to, e.Gap.Committed)
+		} else if slices.Contains(inSync, id) {
 			complete = complete || e.Lost == nil
 			flushedIntact = flushedIntact || e.Unflushed && (e.Lost == nil || e.Lost.HasFlushed(e.Last.Offset))
 		}
+	}
+	if s.gap != nil { // The loss of an incomplete log has no end, so it covers a tail that only may be missing.
+		s.from = s.gap.End
+		s.lostTail = s.from < s.to
+		return s
 	}
 	s.lostTail = anyLost && (!complete || s.from < s.to)
 	s.onlyUnflushed = flushedIntact && s.from >= flushed
@@ -65,43 +77,80 @@ func (r partitionRef) loss(cause loss.Cause, from, to kafka.Offset, nowMs int64)
 	return loss.OfRecords(cause, r.topic.ID, kafka.TopicPartition{Topic: r.topic.Name, Partition: r.id}, from, to, nowMs)
 }
 
-// unaccepted returns the entry that keeps a partition offline, and whether there is one.
-func (p *partitionPass) unaccepted(ref partitionRef) (loss.Loss, bool) {
-	return losses.Get(p.img, ref.loss(loss.UnacceptedTail, 0, 0, 0).Key)
+// lossOf returns the loss with one of the withheldCauses that a shortfall has, and whether there is one.
+func (p *partitionPass) lossOf(ref partitionRef, s shortfall, cause loss.Cause) (loss.Loss, bool) {
+	if cause == loss.UnacceptedGap && s.gap != nil {
+		return ref.loss(cause, s.gap.From, kafka.NoOffset, p.wallMs), true
+	}
+	return ref.loss(cause, s.from, s.to, p.wallMs), cause == loss.UnacceptedTail && s.lostTail
 }
 
-// mayContinue reports whether an automatic election may cause the shortfall of a change. An acceptance covers no log that is shorter than the reviewed one.
+// withheldCauses are the causes of the entries that keep a partition offline. A partition can have both.
+var withheldCauses = []loss.Cause{loss.UnacceptedGap, loss.UnacceptedTail}
+
+// withheld reports whether an entry keeps a partition offline.
+func (p *partitionPass) withheld(ref partitionRef) bool {
+	return slices.ContainsFunc(withheldCauses, func(cause loss.Cause) bool {
+		entry, found := losses.Get(p.img, ref.loss(cause, 0, 0, 0).Key)
+		return found && !entry.Overtaken
+	})
+}
+
+// mayContinue reports whether an automatic election may cause the shortfall of a change. An acceptance covers no loss that starts before the reviewed one.
 func (p *partitionPass) mayContinue(ref partitionRef, c *partitionChange) bool {
-	s := c.shortfall
-	if !s.lostTail || s.onlyUnflushed || c.strategy == recoveryAggressive || p.topic.unclean {
+	if c.shortfall.onlyUnflushed || c.strategy == recoveryAggressive || p.topic.unclean {
 		return true
 	}
-	withheld, _ := p.unaccepted(ref)
-	return withheld.Accepted && s.from >= withheld.From
+	return !slices.ContainsFunc(withheldCauses, func(cause loss.Cause) bool {
+		l, lost := p.lossOf(ref, c.shortfall, cause)
+		entry, _ := losses.Get(p.img, l.Key)
+		return lost && (!entry.Accepted || entry.Overtaken || l.From < entry.From)
+	})
 }
 
 // withhold records why a partition stays offline. It writes nothing if a repeated comparison has the same result.
-func (p *partitionPass) withhold(ref partitionRef, s shortfall) {
-	l := ref.loss(loss.UnacceptedTail, s.from, s.to, p.wallMs)
-	if old, found := p.unaccepted(ref); !found || old.From != l.From || old.To != l.To {
-		p.addLossRecords(losses.Table.Put(l.Key, l))
+func (p *partitionPass) withhold(ref partitionRef, c *partitionChange) {
+	for _, cause := range withheldCauses {
+		l, lost := p.lossOf(ref, c.shortfall, cause)
+		l.LeaderEpoch = c.old.LeaderEpoch
+		old, found := losses.Get(p.img, l.Key)
+		if old.Overtaken {
+			p.addLossRecords(losses.Record(p.img, old.As(cause.AfterElection()))...)
+		}
+		switch {
+		case lost && (!found || old.From != l.From || old.To != l.To || old.LeaderEpoch != l.LeaderEpoch):
+			p.addLossRecords(losses.Table.Put(l.Key, l))
+		case !lost && found:
+			p.addLossRecords(losses.Table.Delete(l.Key))
+		}
 	}
 }
 
 // recordElection records what the election of a leader loses. The records precede the election, so that no prefix of the metadata log has only the election.
 func (p *partitionPass) recordElection(ref partitionRef, c *partitionChange) {
 	s := c.shortfall
-	withheld, wasWithheld := p.unaccepted(ref)
-	switch {
-	case s.lostTail:
-		p.addLossRecords(losses.Record(p.img, ref.loss(loss.LostTail, s.from, s.to, p.wallMs))...)
-	case wasWithheld && c.lossy && !s.compared:
-		p.addLossRecords(losses.Record(p.img, ref.loss(loss.LostTail, withheld.From, withheld.To, p.wallMs))...)
-	case c.choseUnclean && s.givesUp:
-		p.addLossRecords(losses.Record(p.img, ref.loss(loss.UncleanElection, s.from, kafka.NoOffset, p.wallMs))...)
+	tailRecorded := s.lostTail
+	for _, cause := range withheldCauses {
+		l, lost := p.lossOf(ref, s, cause)
+		old, found := losses.Get(p.img, l.Key)
+		// Without a report of the leader, the last comparison is the best evidence.
+		unrefuted := found && !old.Overtaken && c.lossy && !s.compared
+		switch {
+		case lost && old.Overtaken:
+			l = l.Merge(old)
+		case unrefuted || old.Overtaken:
+			l, lost = old, true
+		}
+		if lost {
+			p.addLossRecords(losses.Record(p.img, l.As(cause.AfterElection()))...)
+		}
+		if found {
+			p.addLossRecords(losses.Table.Delete(l.Key))
+		}
+		tailRecorded = tailRecorded || unrefuted && cause == loss.UnacceptedTail
 	}
-	if wasWithheld {
-		p.addLossRecords(losses.Table.Delete(withheld.Key))
+	if c.choseUnclean && s.givesUp && !tailRecorded {
+		p.addLossRecords(losses.Record(p.img, ref.loss(loss.UncleanElection, s.from, kafka.NoOffset, p.wallMs))...)
 	}
 }
 

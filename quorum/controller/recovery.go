@@ -190,7 +190,7 @@ func ReportsMissing(in Input, keys []PartitionKey) bool {
 
 // RecoverLeaders elects leaders based on in.Logs, the reports from the replicas that ReplicasToQuery returned. It returns in retry the partitions for
 // which the reports were insufficient. Every other partition either has a leader or will be listed in Decision.Recover again when the event that it
-// waits for occurs. A partition whose best log has lost its tail waits for an operator. The decision is not atomic.
+// waits for occurs. A partition whose best log has lost records waits for an operator. The decision is not atomic.
 func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 	pass := newPartitionPass(in)
 	for _, r := range open {
@@ -210,7 +210,7 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 		}
 		c.electBest(in.Image, reports)
 		if !pass.mayContinue(ref, c) {
-			pass.withhold(ref, c.shortfall)
+			pass.withhold(ref, c)
 			continue
 		}
 		if best := reports.best(part); slices.Equal(c.candidates, []kafka.BrokerID{best}) {

@@ -36,9 +36,14 @@ func (p *Replica) noteLostTail(c checkpoint) {
 		return
 	}
 	p.Broker.ledger.NoteTail(p.ledgerKey(), loss.Tail{Committed: c.highWatermark, Flushed: c.recovery})
-	if _, gap := p.Log.Gap(); gap {
-		p.Broker.ledger.RetractTail(p.ledgerKey(), p.Log.LogEnd())
+}
+
+// reportGap returns the evidence that the log is incomplete, or nil.
+func (p *Replica) reportGap() *loss.Gap {
+	if from, ok := p.Log.Gap(); ok {
+		return &loss.Gap{From: from, End: p.Log.LogEnd(), Committed: p.Log.HighWatermark()}
 	}
+	return nil
 }
 
 // noteLostDirectory retains the evidence that a replica is assigned to a disk which the broker no longer has.
@@ -49,7 +54,8 @@ func (b *Broker) noteLostDirectory(name kafka.TopicPartition, id kafka.TopicID, 
 }
 
 func (p *Replica) observeTail(state *image.Partition) {
-	p.Broker.ledger.Observe(p.Broker.ID, state, loss.OfRecords(loss.LostTail, p.TopicID, p.Name, p.Log.LogEnd(), kafka.NoOffset, p.Broker.WallClock()))
+	_, incomplete := p.Log.Gap()
+	p.Broker.ledger.Observe(p.Broker.ID, state, loss.OfRecords(loss.LostTail, p.TopicID, p.Name, p.Log.LogEnd(), kafka.NoOffset, p.Broker.WallClock()), incomplete)
 }
 
 // AcceptLosses simulates an operator who runs `kvorum cluster losses accept --all`. That gives up no replica, so it excuses the loss of no record that a
@@ -59,7 +65,7 @@ func (w *World) AcceptLosses() {
 	if c == nil {
 		return
 	}
-	unaccepted := slices.DeleteFunc(losses.All(c.state.Image), func(l loss.Loss) bool { return l.Cause != loss.UnacceptedTail || l.Accepted })
+	unaccepted := slices.DeleteFunc(losses.All(c.state.Image), func(l loss.Loss) bool { return !l.Cause.Unaccepted() || l.Overtaken || l.Accepted })
 	if len(unaccepted) == 0 {
 		return
 	}
@@ -76,7 +82,7 @@ func (w *World) AcceptLosses() {
 func (c *controllerNode) checkLossRecorded(topic kafka.TopicID, id kafka.PartitionID, end kafka.Offset, is *image.Image) {
 	c.w.Event("lost tail recorded")
 	if !slices.ContainsFunc(losses.All(is), func(l loss.Loss) bool {
-		return l.TopicID == topic && l.Partition == id && l.Cause != loss.UnacceptedTail && l.From <= end
+		return l.TopicID == topic && l.Partition == id && !l.Cause.Unaccepted() && l.From <= end
 	}) {
 		c.w.Failf("KnownLossesAreRecorded", "controller %d elected a leader for partition %d that lacks committed offset %d, and recorded no loss", c.id, id, end)
 	}

@@ -38,9 +38,9 @@ func (b *Broker) reportLogEnds(c *controllerNode, q quorum.LogQuery) quorum.Logs
 	for _, key := range q.Partitions {
 		for _, p := range b.Replicas {
 			if p.TopicID == key.Topic && p.Name.Partition == key.Partition {
+				last, epochs := p.Log.IntactEnd()
 				ev.Logs[key] = controller.LogEnd{
-					Broker: b.epoch, Current: p.Epoch, Last: kafka.EpochOffset{Epoch: p.Log.Epochs().Latest(), Offset: p.Log.LogEnd()},
-					Epochs: p.Log.Epochs().Recent(), HighWatermark: p.Log.HighWatermark(),
+					Broker: b.epoch, Current: p.Epoch, Last: last, Epochs: epochs, HighWatermark: min(p.Log.HighWatermark(), last.Offset), Gap: p.reportGap(),
 					Lost: b.ledger.ReportTail(p.ledgerKey(), true), Unflushed: !b.w.Plan.Flush,
 				}
 			}
@@ -62,6 +62,9 @@ func (c *controllerNode) checkLongest(topic kafka.TopicID, id kafka.PartitionID,
 	for _, other := range now.Replicas {
 		end, ok := reported(other)
 		if ok && end.Lost != nil && end.Lost.Committed > leader.Last.Offset {
+			c.checkLossRecorded(topic, id, leader.Last.Offset, is)
+		}
+		if ok && end.Gap != nil && end.Gap.Committed > leader.Last.Offset {
 			c.checkLossRecorded(topic, id, leader.Last.Offset, is)
 		}
 		if ok && end.Last.Offset > leader.Last.Offset && continues(end, leader.Last) {
