@@ -66,7 +66,7 @@ type running struct {
 	web         *web             // nil if there is no HTTP listener
 	dialer      *link.Dialer     // dials other nodes
 	trails      auditfile.Trails // audit log destinations
-	auditDrops  uint64           // Trails.Dropped when it was last recorded; owned by recordAuditLosses
+	auditLosses auditLosses      // the events that the trails have dropped
 	topicWriter *auditTopic      // writer for the audit topic, if one is configured
 
 	authorizer *authorizer // nil if authorization is disabled
@@ -179,10 +179,6 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 	n.web.show(c, b) // before Ready, whose caller may query the HTTP listener immediately
 	n.topicWriter.follow(c, b)
 	group.Go(func() error { return n.watchPeers(after, c) })
-	group.Go(func() error {
-		n.recordAuditLosses(after, c, b)
-		return nil
-	})
 	group.Go(func() error { return n.checkControllerReleases(after, c) })
 	if c != nil {
 		group.Go(func() error { return c.run(after) })
@@ -197,6 +193,7 @@ func (n *running) runRoles(ctx context.Context, c *controllerRole, b *brokerRole
 	})
 	group.Go(func() error {
 		defer end()
+		defer n.recordAuditLosses(after, c, b)()
 		first, cancel := context.WithCancel(ctx)
 		defer context.AfterFunc(after, cancel)() // another goroutine failed
 		defer cancel()

@@ -28,6 +28,8 @@ type Ledger struct {
 	wake chan struct{} // capacity 1; signals a change to Run
 	// version counts the changes, and saved is a version that is durable.
 	version, saved atomic.Uint64
+	// last is the function that OnStop has set, or nil.
+	last atomic.Pointer[func()]
 
 	mu     sync.Mutex
 	losses map[loss.Key]loss.Loss

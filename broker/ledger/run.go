@@ -22,21 +22,34 @@ const retryInterval = 5 * time.Second
 // Send sends a request to the active controller.
 type Send func(context.Context, kmsg.Request) (kmsg.Response, error)
 
+// OnStop makes Run call last before it returns. That is the last moment at which a broker can store a loss, and it serves no requests any more.
+func (l *Ledger) OnStop(last func()) { l.last.Store(&last) }
+
 // Run stores every change and hands the losses to the active controller, until ctx is done.
 func (l *Ledger) Run(ctx context.Context, send Send, c clock.Clock) {
-	defer l.Save()
 	for retry := false; ctx.Err() == nil; {
 		l.await(ctx, c, retry)
 		retry = !l.Save()
-		for batch := range slices.Chunk(l.Kept(), loss.MaxPerRequest) {
-			if err := report(ctx, send, batch); err != nil {
-				l.log.Debug("cannot report losses to the controllers", "error", err) // Health reports them in the meantime.
-				retry = true
-				break
-			}
-			l.remove(batch)
+		if err := l.HandOver(ctx, send); err != nil {
+			l.log.Debug("cannot report losses to the controllers", "error", err) // Health reports them in the meantime.
+			retry = true
 		}
 	}
+	if last := l.last.Load(); last != nil {
+		(*last)()
+	}
+	l.Save()
+}
+
+// HandOver makes one attempt to move the losses to the active controller.
+func (l *Ledger) HandOver(ctx context.Context, send Send) error {
+	for batch := range slices.Chunk(l.Kept(), loss.MaxPerRequest) {
+		if err := report(ctx, send, batch); err != nil {
+			return err
+		}
+		l.remove(batch)
+	}
+	return nil
 }
 
 func (l *Ledger) await(ctx context.Context, c clock.Clock, retry bool) {
