@@ -101,7 +101,7 @@ func CheckChange(subject string, c loss.Change, get func(loss.Key) (loss.Loss, b
 // causes has the summary and the impact of each cause.
 var causes = map[loss.Cause][2]string{
 	loss.LostTail:        {"records at the end of a log are lost", "consumers cannot read those records, and their offsets are used again"},
-	loss.IncompleteLog:   {"a partition has continued with an incomplete log", "consumers skip the missing records, and the offsets of any at its end are used again"},
+	loss.IncompleteLog:   {"a partition has continued with an incomplete log", "consumers skip the missing records, and offsets may be used again"},
 	loss.UncleanElection: {"an unclean election gave up replicas", "the records that only those replicas had are lost, and their offsets are used again"},
 	loss.SkippedRecords:  {"corrupt records were skipped", "consumers cannot read those records"},
 	loss.RemoteSegment:   {"a remote segment had a missing or corrupt object", "its records are lost, unless they were uploaded again or restored"},
