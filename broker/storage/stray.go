@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sort"
 
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
@@ -40,9 +39,14 @@ func (r *StrayLog) Open() (*Log, error) {
 // epoch at an offset are identical up to that offset. Records below the start of either log count as common.
 func (l *Log) DivergenceOffset(other *Log) kafka.Offset {
 	start, end := max(l.LogStart(), other.LogStart()), min(l.LogEnd(), other.LogEnd())
-	return start + kafka.Offset(sort.Search(int(max(end-start, 0)), func(i int) bool {
-		return l.epochs.At(start+kafka.Offset(i)) != other.epochs.At(start+kafka.Offset(i))
-	}))
+	// A log that has fetched compacted records can start an epoch late, so a difference proves nothing if the logs agree again after it.
+	common := start
+	for _, next := range slices.Concat(l.epochs.All(), other.epochs.All(), []kafka.EpochStart{{Start: end}}) {
+		if at := next.Start; common < at && at <= end && l.epochs.At(at-1) == other.epochs.At(at-1) {
+			common = at
+		}
+	}
+	return common
 }
 
 // CheckStraySegments returns an error if the manifest shows that the stray log in dir has lost batches. CRCs cannot reveal that.
