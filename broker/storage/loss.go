@@ -14,7 +14,7 @@ type Loss struct {
 	Reason string
 	// Suspected is true if another program changed the files, and it is unknown whether records are missing.
 	Suspected bool
-	// Running is true if this process has already served the replica.
+	// Running is true if the replica may have joined the ISR since the broker registered: this process has served it, or has restored its topic.
 	Running bool
 	// Tail is what the checkpoints show about the lost end of the log of the topic with the ID Topic. It is nil if the files were only replaced, or if the
 	// log is known to have been empty. The log's owner sets both, because it has the checkpoints.

@@ -116,6 +116,19 @@ func TestMissingLastSegmentsAreALoss(t *testing.T) {
 	}
 }
 
+// A restore puts the replica in the ISR, so an earlier unclean registration of the broker does not cover its loss.
+func TestLossOfARestoredLogNeedsANewRegistration(t *testing.T) {
+	w := newWatched(t)
+	topic := w.log().TopicID()
+	w.must(w.DeleteAndRetain(1<<40, RetainedLog{Topic: watchedPartition.Topic, TopicID: topic, Partitions: 1}))
+	_, err := w.Restore(watchedPartition, topic)
+	w.must(err)
+	w.truncateBy(30, 1)
+	if w.log(); len(w.losses) != 1 || !w.losses[0].Running {
+		t.Errorf("got the losses %+v, want one of a replica that may be in the ISR", w.losses)
+	}
+}
+
 // TestShortSegmentsAfterAKill checks which evidence applies to a middle segment when no checkpoint has the log's recovery point.
 func TestShortSegmentsAfterAKill(t *testing.T) {
 	empty := func(w *lossWatch) { w.must(os.Truncate(w.segment(10), 0)) }
