@@ -45,6 +45,13 @@ func sealed(paths []string) string { return paths[max(min(1, len(paths)-2), 0)] 
 
 var uncompacted = []string{trimmed, flushed, retained, tiered, stray}
 
+// These kinds describe the other files, so TestEveryPairOfFiles also damages them together.
+var (
+	manifestKind    = kind{name: "manifest", pattern: "kvorum-manifest"}
+	journalKind     = kind{name: "journal", pattern: "kvorum-journal", change: (*nodeTest).purgeTopic}
+	releaseMarkKind = kind{name: "release-mark", pattern: "kvorum+DO-NOT-REMOVE+data-needs-a-release-after-*", empty: true, constant: true}
+)
+
 // partitionKinds are the files in a partition's directory.
 var partitionKinds = []kind{
 	{name: "first-segment", pattern: "*.log", pick: first, topics: uncompacted, constant: true},
@@ -63,11 +70,7 @@ var partitionKinds = []kind{
 	{name: "producer-history", pattern: "*.batches"},
 	{name: "leader-epochs", pattern: "leader-epoch-checkpoint"},
 	{name: "topic-id", pattern: "partition.metadata", constant: true},
-	{name: "segment-list", pattern: "*.segments.deleted"},
-	{name: "manifest", pattern: "*.manifest.deleted"},
-	{name: "deletion-state", pattern: "*.deletions.deleted", topics: []string{trimmed, tiered}, empty: true},
-	{name: "log-start", pattern: "*.logstart.deleted", topics: []string{tiered}, empty: true},
-	{name: "purge-state", pattern: "*.deletions.deleted", topics: []string{compacted}, empty: true, constant: true},
+	manifestKind,
 	{name: "retained-topic", pattern: "kvorum-deleted", topics: []string{retained}, constant: true},
 	{name: "stray-description", pattern: "kvorum-stray", topics: []string{stray}, constant: true},
 }
@@ -83,13 +86,10 @@ var brokerKinds = []kind{
 	{name: "log-start-offsets", pattern: "log-start-offset-checkpoint"},
 	{name: "high-watermarks", pattern: "replication-offset-checkpoint"},
 	{name: "cleaner-offsets", pattern: "cleaner-offset-checkpoint", change: (*nodeTest).rollCompacted},
-	{name: "manifest", pattern: "*.manifest.deleted"},
+	journalKind,
+	releaseMarkKind,
 	{name: "incarnation", pattern: "kvorum-incarnation"},
-	{name: "inventory", pattern: "kvorum-partitions"},
-	{name: "isr-journal", pattern: "kvorum-isr-journal", constant: true, change: (*nodeTest).expandISRs},
-	{name: "producer-ids", pattern: "kvorum-producer-ids"},
 	{name: "metadata-mark", pattern: "kvorum-metadata-mark"},
-	{name: "purged-topics", pattern: "kvorum-purged-topics", change: (*nodeTest).purgeTopic},
 	{name: "scrub-state", pattern: "kvorum-scrub-state", change: (*nodeTest).scrub},
 	{name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL},
 }
@@ -97,7 +97,7 @@ var brokerKinds = []kind{
 // tieringKinds are the files that tiered storage adds to a log directory.
 var tieringKinds = []kind{
 	{name: "remote-catalog", pattern: "kvorum-remote-catalog.?", tiered: true, lazy: true, change: (*nodeTest).upload},
-	{name: "remote-deleted-topics", pattern: "kvorum-remote-deleted-topics", tiered: true, change: (*nodeTest).deleteTiered, lazy: true},
+	{name: "journal-with-deleted-topics", pattern: journalKind.pattern, tiered: true, change: (*nodeTest).deleteTiered},
 }
 
 var setAsideKind = kind{name: "set-aside-records", pattern: "kvorum-set-aside-*.records", constant: true}
@@ -150,12 +150,10 @@ var exempt = regexp.MustCompile(strings.Join([]string{
 	// These files await their removal.
 	`\.(log|index|timeindex|txnindex|snapshot|batches)\.deleted$`,
 	// These files exist only during an operation. The crash tests of their packages cover them.
-	`\.(tmp|dbtmp|part|cleaned|swap|(rolled|patch)\.deleted)$`, `kvorum-(truncation|probe)$`, `\.(generating|receiving)/|\.snapshot\.message$`,
+	`\.(tmp|dbtmp|part|cleaned|swap)$`, `kvorum-probe$`, `\.(generating|receiving)/|\.snapshot\.message$`,
 	// These files result from the damage of another file.
-	`\.(corrupt\.deleted|checkpoint\.damaged)$`, `^[0-9-]+\.checkpoint$`, `kvorum-wal-corrupt-`,
+	`\.checkpoint\.damaged$`, `^[0-9-]+\.checkpoint$`, `kvorum-wal-corrupt-`,
 	`^` + metadataDir + `(corrupt/|kvorum-repair\.json$)`,
-	// A broker first writes this file after ten minutes, so package storage tests it.
-	`^kvorum-set-aside-ages$`,
 }, "|"))
 
 // classify returns the kind of a file in a log directory. An exempt file has the zero kind.

@@ -166,17 +166,6 @@ func (x *nodeTest) rollCompacted() { x.topics[2].writeMixed(true) }
 // useWAL writes to many partitions, because a broker flushes a few partitions directly.
 func (x *nodeTest) useWAL() { x.topics[1].write(x.topics[1].plain) }
 
-// expandISRs makes every node write its ISR journal.
-func (x *nodeTest) expandISRs() {
-	if slices.ContainsFunc(x.Nodes, func(n *cluster.Node) bool { return kind{pattern: "kvorum-isr-journal"}.find(n.DataDir()) == "" }) {
-		for _, n := range x.Nodes {
-			n.Stop(x.t)
-			cluster.StartReady(x.ctx, x.t, n)
-			x.NoError(x.awaitLeaders(x.topics...))
-		}
-	}
-}
-
 // snapshotRaft commits changes until every controller has a new Raft snapshot.
 func (x *nodeTest) snapshotRaft() {
 	latest := func(n *cluster.Node) string { return kind{pattern: raftSnapshot + "*.gbsnap"}.find(n.DataDir()) }

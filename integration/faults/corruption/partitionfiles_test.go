@@ -23,10 +23,16 @@ type partitionCase struct {
 	kind   kind
 	damage damage
 	role   role
+	// manifest is an additional damage of the partition's manifest, or empty.
+	manifest damage
 }
 
 func (c partitionCase) String() string {
-	return fmt.Sprintf("%s/%s/%s/%s", c.topic, c.kind.name, c.damage, c.role)
+	name := fmt.Sprintf("%s/%s/%s/%s", c.topic, c.kind.name, c.damage, c.role)
+	if c.manifest != "" {
+		name += "+manifest/" + string(c.manifest)
+	}
+	return name
 }
 
 var topicNames = []string{trimmed, flushed, compacted, retained}
@@ -36,7 +42,7 @@ func partitionCases(topics ...string) (all []partitionCase) {
 		for _, k := range partitionKinds {
 			for _, d := range k.damages() {
 				if k.topics == nil || slices.Contains(k.topics, name) {
-					all = append(all, partitionCase{name, k, d, leader}, partitionCase{name, k, d, follower})
+					all = append(all, partitionCase{topic: name, kind: k, damage: d, role: leader}, partitionCase{topic: name, kind: k, damage: d, role: follower})
 				}
 			}
 		}
@@ -96,7 +102,8 @@ type partitionTest struct {
 	passing []*partition
 }
 
-func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase) {
+// damagePartitions runs cases on one cluster. It also applies the shared faults to the log directory that has their partitions.
+func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase, shared ...fault) {
 	t.Parallel()
 	var properties map[string]string
 	if cases[0].topic == tiered {
@@ -106,6 +113,10 @@ func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase) {
 	x.prepare(cases)
 	x.enter(s, x.victim)
 	x.once("setup", x.damage)
+	for _, f := range shared {
+		_, _, err := x.versions.apply(f.damage, f.kind, x.victim.DataDir())
+		x.NoError(err)
+	}
 	if s != running {
 		cluster.StartReady(x.ctx, t, x.victim)
 	}
@@ -185,6 +196,9 @@ func (x *partitionTest) damage(p *partition) error {
 	_, after, err := x.versions.apply(c.damage, c.kind, dir)
 	if after.path != "" {
 		x.damaged[p] = version{filepath.Join(p.dir(x.victim), filepath.Base(after.path)), after.data}
+	}
+	if err == nil && c.manifest != "" {
+		_, _, err = x.versions.apply(c.manifest, manifestKind, dir)
 	}
 	return err
 }

@@ -39,7 +39,9 @@ func TestEveryUnreplicatedFile(t *testing.T) {
 	t.Parallel()
 	all := slices.DeleteFunc(partitionCases(stray), func(c partitionCase) bool { return c.role != leader })
 	for _, d := range setAsideKind.damages() {
-		all = append(all, partitionCase{shortTail, setAsideKind, d, leader}, partitionCase{longTail, setAsideKind, d, leader})
+		for _, name := range []string{shortTail, longTail} {
+			all = append(all, partitionCase{topic: name, kind: setAsideKind, damage: d, role: leader})
+		}
 	}
 	f := start(t, nil)
 	victim, cases := f.Nodes[0], map[*partition]*exportCase{}

@@ -50,7 +50,7 @@ var (
 	definesStart = regexp.MustCompile(`/([^/.]+)[^/]*/kvorum-manifest$`)
 	// The guarantee excludes these files, and the deletion of the next ones.
 	neverDamaged = regexp.MustCompile(`(meta\.properties|recovery\.json|kvorum-reserve)$|kvorum-set-aside-`)
-	neverDeleted = regexp.MustCompile(`(kvorum-isr-journal|\.json)$`)
+	neverDeleted = regexp.MustCompile(`\.json$`)
 )
 
 // corruptFiles damages one, a few or all of the files of some families. Sometimes, the node keeps running.
