@@ -4,7 +4,6 @@ package logdirs
 
 import (
 	"context"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -58,12 +57,8 @@ func TestMovesInTurns(t *testing.T) {
 		}
 		w.begin(next.name, w.other())
 		next.broker.Kill()
-		if next.broker == ours { // The manual requires this after a crash, before Apache Kafka opens the directories.
-			for _, dir := range dirs {
-				if out, err := exec.CommandContext(ctx, cluster.Binary(t), "storage", "replay", dir).CombinedOutput(); err != nil {
-					t.Fatalf("kvorum storage replay: %v\n%s", err, out)
-				}
-			}
+		if next.broker == ours {
+			replay(ctx, t, dirs...)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -64,7 +65,20 @@ func TestBrokerImplementationsTakeTurns(t *testing.T) {
 		} else {
 			next.broker.Stop(t)
 		}
+		if next.kill && next.broker == ours {
+			replay(ctx, t, old.DataDir())
+		}
 		t.Logf("turn %d, %s: %v", i, next.name, time.Since(start).Round(time.Millisecond))
+	}
+}
+
+// replay does what the manual requires after a crash of kvorum, before Apache Kafka opens the log directories.
+func replay(ctx context.Context, t *testing.T, dirs ...string) {
+	t.Helper()
+	for _, dir := range dirs {
+		if out, err := exec.CommandContext(ctx, cluster.Binary(t), "storage", "replay", dir).CombinedOutput(); err != nil {
+			t.Fatalf("kvorum storage replay: %v\n%s", err, out)
+		}
 	}
 }
 

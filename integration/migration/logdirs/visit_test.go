@@ -54,7 +54,7 @@ func TestApacheKafkaRemovesSegmentsDuringItsTurn(t *testing.T) {
 		}
 		v.write()
 		end(ours)
-		d.Must(ctx, "kvorum storage replay "+apache.DataDir())
+		replay(ctx, t, apache.DataDir())
 		var doomed []string
 		for _, topic := range visitTopics {
 			segments, err := filepath.Glob(filepath.Join(apache.DataDir(), topic+"-0", "*.log"))
