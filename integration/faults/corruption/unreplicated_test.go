@@ -30,6 +30,8 @@ type exportCase struct {
 	entry setaside.Entry
 	// files holds the content after the damage.
 	files []version
+	// intact is the damaged file before the damage.
+	intact version
 }
 
 // TestEveryUnreplicatedFile damages stray logs and set-aside records, which cannot be repaired. The node must not change their files, so the check after its
@@ -132,7 +134,8 @@ func (c *exportCase) apply(h history) error {
 		dir, k.pattern = filepath.Split(c.entry.Path)
 		files = c.entry.Path
 	}
-	_, _, err := h.apply(c.damage, k, dir)
+	var err error
+	c.intact, _, err = h.apply(c.damage, k, dir)
 	paths, _ := filepath.Glob(files)
 	for _, path := range paths {
 		data, readErr := os.ReadFile(path)
@@ -143,7 +146,9 @@ func (c *exportCase) apply(h history) error {
 
 func (c *exportCase) checkUnchanged() error {
 	for _, v := range c.files {
-		if !v.remains() {
+		// A shutdown restores the topic ID from the manifest, because Apache Kafka does not start with an unreadable one.
+		restored := v.path == c.intact.path && c.kind.pattern == "partition.metadata" && c.intact.remains()
+		if !v.remains() && !restored {
 			return fmt.Errorf("the node has changed or deleted %s", v.path)
 		}
 	}
@@ -173,6 +178,7 @@ func (c *exportCase) checkExport(f *fixture, p *partition) error {
 	case err == nil && !slices.Equal(got, want):
 		return fmt.Errorf("%w: the export succeeds with %d of %d records", errWrong, len(got), len(want))
 	case err == nil:
+	case c.kind.pattern == manifestKind.pattern && slices.Equal(got, want) && strings.Contains(message, "may be incomplete"): // Nothing proves that it is not.
 	case c.topic != stray && strings.Contains(message, "no broker lists"):
 		if health, err := f.Run(f.ctx, "kvorum cluster health"); c.damage != deletion && (err == nil || !strings.Contains(health, c.entry.ID)) {
 			return fmt.Errorf("the copy is neither listed nor reported:\n%s", health)
