@@ -15,14 +15,14 @@ func TestBrokersReportRecordedLossesWhileTheControllersCannot(t *testing.T) {
 	ctx, after := t.Context(), cluster.Binary(t)
 	d := cluster.FormatSixProcesses(ctx, t, after)
 	d.Start(ctx)
-	d.Must(ctx, "kvorum topic create orders --partitions 1 --replication-factor 1 && echo record | kvorum produce orders")
+	d.Must(ctx, "kvorum topic create single --partitions 1 --replication-factor 1 && echo record | kvorum topic produce single")
 	for _, n := range d.Brokers {
 		n.Stop(t)
-		d.On(n).Must(ctx, "rm -rf data/orders-0")
+		d.On(n).Must(ctx, "rm -rf data/single-0")
 		cluster.StartReady(ctx, t, n)
 	}
 	d.Await(ctx, "kvorum cluster losses list", "unaccepted-tail")
-	d.Must(ctx, "kvorum cluster losses accept orders --yes")
+	d.Must(ctx, "kvorum cluster losses accept single --yes")
 	runControllers := func(binary string) {
 		for _, n := range d.Controllers {
 			n.Stop(t)
@@ -31,12 +31,12 @@ func TestBrokersReportRecordedLossesWhileTheControllersCannot(t *testing.T) {
 		}
 	}
 	runControllers(before)
-	d.Await(ctx, "kvorum cluster health || true", "records at the end of a log are lost (orders-0")
+	d.Await(ctx, "kvorum cluster health || true", "records at the end of a log are lost (single-0")
 	d.Await(ctx, "kvorum cluster losses list", "lost-tail")
-	if out, err := d.Run(ctx, "kvorum cluster losses clear orders --yes"); err == nil || strings.Contains(out, "cleared") {
+	if out, err := d.Run(ctx, "kvorum cluster losses clear single --yes"); err == nil || strings.Contains(out, "cleared") {
 		t.Errorf("clearing has ended with %v:\n%s", err, out)
 	}
 	runControllers(after)
-	d.Await(ctx, "kvorum cluster losses clear orders --yes", "cleared")
+	d.Await(ctx, "kvorum cluster losses clear single --yes", "cleared")
 	d.AwaitHealthy(ctx)
 }
