@@ -27,7 +27,7 @@ type Config struct {
 	Addr string // host:port to bind; port 0 selects a free port
 
 	Handlers *protocol.Handlers[Handler]
-	// Intercept wraps every handler. Tests inject failures with it, and a new quorum examines fetches. It may be nil.
+	// Intercept wraps every handler. Tests inject failures with it. It may be nil.
 	Intercept Interceptor
 	// Features is called for every ApiVersions request. If it is nil, no features are advertised.
 	Features func() protocol.Features

@@ -52,8 +52,6 @@ type controllerRole struct {
 	addVoter *kmsg.AddRaftVoterRequest
 	// rescued is the path of the checkpoint that was written from memory after the metadata log was deleted, or nil if there is none.
 	rescued atomic.Pointer[string]
-	// secondCluster has capacity 1. It receives the evidence that the cluster existed before this quorum was formed.
-	secondCluster chan error
 	// ahead reads the latest snapshot while Raft starts.
 	ahead *quorum.ReadAhead
 	// certificates holds the TLS state of the TLS listeners, by listener name.
@@ -64,9 +62,6 @@ type controllerRole struct {
 // openController builds the controller from the bottom up: its ports, the metadata log store, Raft, the ZooKeeper migration, and the event loop. It
 // first waits for free disk space. Call close to release everything.
 func (n *running) openController(ctx context.Context) (_ *controllerRole, err error) {
-	if err := checkNotSecondCluster(n.cfg); err != nil {
-		return nil, err
-	}
 	if err := rejoinIfRemoved(n.cfg, n.options.Logger); err != nil {
 		return nil, err
 	}
@@ -88,7 +83,7 @@ func (n *running) openController(ctx context.Context) (_ *controllerRole, err er
 	if err := n.rejectSecondQuorum(ctx, identity); err != nil {
 		return nil, err
 	}
-	c := &controllerRole{running: n, instance: identity.Instance, serving: make(chan struct{}), secondCluster: make(chan error, 1)}
+	c := &controllerRole{running: n, instance: identity.Instance, serving: make(chan struct{})}
 	if raftFiles != nil {
 		c.expiry = raftFiles.expiryMetric()
 		n.dependencies.poll("Raft certificates", raftFiles.check(n.cfg.ID))
@@ -237,7 +232,6 @@ func (c *controllerRole) run(ctx context.Context) error {
 	group, after := errgroup.WithContext(after)
 	group.Go(func() error { return c.ctl.Run(after) })
 	group.Go(func() error { return c.serve(after) })
-	group.Go(func() error { return c.awaitSecondCluster(after) })
 	group.Go(func() error {
 		c.rescueMetadata(after)
 		return nil
@@ -338,6 +332,6 @@ func (c *controllerRole) listen(ctx context.Context, l *config.Listener, handler
 		Handlers: handlers, Features: c.ctl.Features, Budget: c.budget, Slots: c.slots, Quotas: c.quotas,
 		MaxConnections: min(limits.Max, maximum), MaxConnectionRate: limits.Rate, IdleTimeout: max(0, c.cfg.Connections.MaxIdle),
 		MaxRequestBytes: c.cfg.MaxRequestBytes, MaxLoginBytes: l.SASL.Message(), SlowRequest: c.cfg.SlowRequest,
-		Events: c.events(), Audit: c.audit, Log: c.options.Logger, Intercept: c.secondClusterGuard(),
+		Events: c.events(), Audit: c.audit, Log: c.options.Logger,
 	})
 }

@@ -126,19 +126,6 @@ func (h *Host) caughtUp(ctx context.Context) bool {
 	}
 }
 
-// FormedEmpty reports whether Start has created the quorum, without an imported log.
-func (h *Host) FormedEmpty() bool { return h.formed && h.file.Origin() == (membership.Origin{}) }
-
-// NeverCommitted reports whether a majority has confirmed that the log ends before an offset.
-func (h *Host) NeverCommitted(ctx context.Context, offset kafka.Offset) bool {
-	if offset <= h.store.EndOffset() {
-		return false
-	}
-	h.replacing.Lock() // It keeps dragonboat open.
-	defer h.replacing.Unlock()
-	return h.node != nil && h.caughtUp(ctx) && offset > h.store.EndOffset()
-}
-
 // AwaitedVoters returns the voters that must be running before a replica that was restored from a copy can vote. The result is empty for any other
 // replica, and while there is a leader.
 func (h *Host) AwaitedVoters() []kafka.NodeID {

@@ -232,8 +232,8 @@ func TestControllerRejoinsAChangedQuorum(t *testing.T) {
 	}
 }
 
-// TestOnlyControllerStopsOnAnEmptyVolume checks that the controller does not run a second cluster while a broker has the metadata of the first.
-func TestOnlyControllerStopsOnAnEmptyVolume(t *testing.T) {
+// TestRunningBrokerRejectsAnEmptyController recovers the quorum from a broker that was running when the only controller lost its volume.
+func TestRunningBrokerRejectsAnEmptyController(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -241,9 +241,9 @@ func TestOnlyControllerStopsOnAnEmptyVolume(t *testing.T) {
 	first, only, brokers := s.status(1), s.node(0), " -b "+s.Bootstrap()[0]
 	s.Must(ctx, "kvorum topic create orders --partitions 100 --replicas 1"+brokers+" && seq 3 | kvorum topic produce orders --partition 0"+brokers)
 	s.startReformatted(only, first)
-	s.WaitUntil("the controller exits", func() bool { return !only.Running() })
-	s.expectFailure([]string{"the cluster already exists", "kvorum quorum recover"}, "server", "--config", only.PropertiesFile())
+	awaitLog(ctx, t, s.Brokers[0], "does not descend from this broker's history")
 
+	only.Kill()
 	cluster.RemoveInUse(t, only.DataDir())
 	s.Must(ctx, "kvorum quorum recover execute --to new"+brokers)
 	s.Must(ctx, fmt.Sprintf("kvorum storage format -c %s --import new/1", only.PropertiesFile()))
