@@ -217,6 +217,9 @@ func (b *Broker) awaitRunning(ctx context.Context) error {
 		}
 		return fmt.Errorf("follow the metadata log: %w", err)
 	}
+	if err := b.publisher.refusal(); err != nil {
+		return err
+	}
 	b.initCoordinatorTime(ctx, alone)
 	b.registrar.Notify(core.Ready{WithoutQuorum: alone})
 	if err := b.registrar.Wait(ctx, core.Running); err != nil {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"time"
 
 	"kvorum/broker/controllers"
@@ -115,6 +117,9 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err := b.openDirs(owner); err != nil {
 		return err
 	}
+	if b.fetcher != nil {
+		b.fetcher.ExpectHistory(slices.Collect(maps.Values(b.dirs.Histories())))
+	}
 	if err := b.initIncarnation(); err != nil {
 		return err
 	}
@@ -136,7 +141,7 @@ func (b *Broker) assemble(ctx context.Context) error {
 		return err
 	}
 	b.registration = lifecycle.NewRegistration(b.cfg.Node, b.cfg.ClusterID, b.identity, endpoints, sorted(b.dirs.Online()))
-	b.publisher = &publisher{broker: b}
+	b.publisher = &publisher{broker: b, history: historyGuard{dirs: b.dirs}}
 	return nil
 }
 

@@ -25,6 +25,7 @@ type publisher struct {
 	broker     *Broker
 	applyMu    sync.Mutex     // held while an image is applied
 	cordonedBy *config.Layers // the configs that cordon applied last
+	history    historyGuard
 }
 
 var _ loader.Publisher = (*publisher)(nil)
@@ -37,6 +38,10 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
 	b := p.broker
+	if err := p.history.admit(c, im); err != nil {
+		b.fail(err)
+		return
+	}
 	b.faults.Publish(c)
 	layers := p.layers(c, im)
 	p.cordon(layers)
@@ -67,10 +72,20 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	b.registrar.Notify(core.Published{Offset: im.At().Offset, Cordoned: b.cordonedReport(im)})
 }
 
+// refusal returns the reason why the publisher applies no images, or nil.
+func (p *publisher) refusal() error {
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+	return p.history.refusal
+}
+
 // confirm is called when the controllers have confirmed the latest image. It completes the work that was deferred until then.
 func (p *publisher) confirm() {
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
+	if p.history.refusal != nil {
+		return
+	}
 	p.broker.replicas.Confirm()
 	p.broker.electRemaining(p.broker.visible.Load())
 }

@@ -3,6 +3,7 @@ package metadata
 import (
 	"errors"
 	"fmt"
+	"kvorum/metadatalog/historyid"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,8 +19,9 @@ import (
 
 // logDirectory is a formatted log directory. It is bare if it has no metadata log, although its partitions may be intact.
 type logDirectory struct {
-	path string
-	meta *nodedir.MetaProperties
+	history historyid.Copy // from the journal
+	path    string
+	meta    *nodedir.MetaProperties
 	// partitions lists the partitions that have a directory in it.
 	partitions []storedLog
 	// retained lists the logs of deleted topics that the broker can restore.
@@ -60,7 +62,11 @@ func (p *RecoveryPlan) noteBare(path string) (bool, error) {
 
 // readLogDirectory lists the logs in a log directory.
 func readLogDirectory(path string, meta *nodedir.MetaProperties) (*logDirectory, error) {
-	d := &logDirectory{path: path, meta: meta}
+	history, err := logdirs.HistoryIn(vfs.Default, path)
+	if err != nil {
+		return nil, err
+	}
+	d := &logDirectory{path: path, meta: meta, history: history}
 	partitions, err := partitionsIn(path)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// knownCopy is a copy of the metadata log that the recovery has read, or that a broker has described.
+// knownCopy is a copy of the metadata log that the recovery has read, or that a broker or the journal of a log directory has described.
 type knownCopy struct {
 	historyid.Copy
 	name string
@@ -16,6 +16,9 @@ type knownCopy struct {
 func (p *RecoveryPlan) knownCopies() (all []knownCopy) {
 	for _, c := range p.Copies {
 		all = append(all, knownCopy{historyid.Copy{History: c.history, End: c.EndOffset}, c.Path})
+	}
+	for _, d := range p.bare {
+		all = append(all, knownCopy{d.history, d.path})
 	}
 	for _, b := range p.Brokers {
 		if b.answer != nil {

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 
 	"kvorum/broker/storage/logdirs"
@@ -34,19 +35,13 @@ type Replayed struct {
 }
 
 // Replay applies the write-ahead log of a stopped broker's log directory to its segments and removes it. It also restores the topic IDs that only
-// the partition inventory has. That leaves the directory in Apache Kafka's format.
+// the journal has. That leaves the directory in Apache Kafka's format.
 //
 // Unstable: Replay is exported only for kvorum's own packages.
 func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
-	switch _, err := nodedir.ReadMeta(dir); {
-	case errors.Is(err, nodedir.ErrNotFormatted): // This error advises formatting the directory, which is dangerous after a typo.
-		return nil, fmt.Errorf("%s is not a log directory, because it has no %s; specify one of the broker's log.dirs", dir, nodedir.MetaFile)
-	case err != nil:
-		return nil, err
-	}
-	lock, err := vfs.Default.Lock(filepath.Join(dir, nodedir.LockFile))
+	lock, err := lockLogDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("cannot lock %s; stop the broker, and run the command as the user that owns the directory: %w", dir, err)
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
 	r, err := wal.Replay(vfs.Default, dir, o)
@@ -61,6 +56,21 @@ func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
 		Directory: dir, Found: r.Marked, DryRun: o.DryRun, Corrupt: r.Corrupt, Entries: r.Entries, Restored: r.Restored, RestoredBytes: r.RestoredBytes,
 		Unmatched: r.Unmatched, Skipped: r.Skipped, SetAside: append([]string{}, r.SetAside...), Missing: r.Missing, MetadataFiles: files,
 	}, nil
+}
+
+// lockLogDir locks the log directory of a stopped broker.
+func lockLogDir(dir string) (io.Closer, error) {
+	switch _, err := nodedir.ReadMeta(dir); {
+	case errors.Is(err, nodedir.ErrNotFormatted): // This error advises formatting the directory, which is dangerous after a typo.
+		return nil, fmt.Errorf("%s is not a log directory, because it has no %s; specify one of the broker's log.dirs", dir, nodedir.MetaFile)
+	case err != nil:
+		return nil, err
+	}
+	lock, err := vfs.Default.Lock(filepath.Join(dir, nodedir.LockFile))
+	if err != nil {
+		return nil, fmt.Errorf("cannot lock %s; stop the broker, and run the command as the user that owns the directory: %w", dir, err)
+	}
+	return lock, nil
 }
 
 // checkReplayed adds a finding if a stopped broker's log directory has a write-ahead log, because its segments may then lack acknowledged records.

@@ -1,8 +1,10 @@
 package metadata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -44,6 +46,13 @@ func (f *Fetcher) readHistory() error {
 	}
 	f.history.Store(&own)
 	return nil
+}
+
+// ExpectHistory gives an empty log the latest of the histories that the broker's partitions belong to, so that it fetches no other. It must precede Run.
+func (f *Fetcher) ExpectHistory(known []historyid.Copy) {
+	if f.Empty() && len(known) > 0 {
+		f.history.Store(new(slices.MaxFunc(known, func(a, b historyid.Copy) int { return cmp.Compare(a.End, b.End) })))
+	}
 }
 
 func (f *Fetcher) historyOfSnapshot(id kafka.EpochOffset) (historyid.Copy, error) {

@@ -6,6 +6,7 @@
 package historyid
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -50,6 +51,16 @@ func Of(im *image.Image) History {
 	text, _ := im.ConfigValue(Resource(), key)
 	h, _ := decode([]byte(text)) // An invalid entry identifies nothing, so the active controller replaces it.
 	return h
+}
+
+// Changed reports whether changes include the history.
+func Changed(c *image.Changes) bool {
+	for change := range c.Configs() {
+		if change.Either().Resource == Resource() {
+			return true
+		}
+	}
+	return false
 }
 
 // Record returns the record that stores h.
@@ -131,8 +142,22 @@ func (h History) Successor(id kafka.UUID, start kafka.Offset, others []History) 
 
 // Copy describes a node's copy of the metadata log.
 type Copy struct {
-	History History
-	End     kafka.Offset // exclusive
+	History History      `json:"history"`
+	End     kafka.Offset `json:"end_offset"` // exclusive
+}
+
+// String returns the copy as one line of JSON.
+func (c Copy) String() string {
+	text, _ := json.Marshal(c) // The type has nothing that cannot be encoded.
+	return string(text)
+}
+
+// ParseCopy parses the result of String. ok is false unless the text describes a copy with an ID.
+func ParseCopy(text string) (c Copy, ok bool) {
+	if jsondoc.Request(maxBytes).Decode([]byte(text), &c) != nil {
+		return Copy{}, false
+	}
+	return c, !c.History.ID.IsZero()
 }
 
 // Admits reports whether a log with the history h may extend or replace the copy.

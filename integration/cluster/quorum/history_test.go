@@ -44,6 +44,10 @@ func TestLateBrokerKeepsItsMetadataFromEmptyControllers(t *testing.T) {
 
 	s.NoError(os.Rename(filepath.Join(moved.DataDir(), nodedir.MetadataDir), filepath.Join(t.TempDir(), "old")))
 	moved.Start(t)
+	awaitLog(ctx, t, moved, "does not descend from this broker's history") // The journal of its log directory still has the ID.
+	moved.Stop(t)
+	s.must("storage", "forget-history", moved.DataDir())
+	moved.Start(t)
 	s.Await(ctx, "kvorum cluster health"+atMoved, "has metadata that the controllers have never had")
 	if out := s.Must(ctx, "kvorum cluster brokers -o json"+atMoved); strings.Contains(out, strings.Split(s.Bootstrap()[0], ":")[1]) {
 		t.Errorf("the late broker has registered with the empty controller:\n%s", out)

@@ -40,6 +40,7 @@ const (
 	importKey     = "import/"
 	startKey      = "start"
 	closedKey     = "closed"
+	historyKey    = "history"
 	corruptionKey = "corruption"
 )
 
@@ -75,7 +76,9 @@ func Read(fs vfs.FS, dir string) (*Journal, error) {
 		return j, j.convert(fs, dir, names)
 	}
 	j.checkValues(marked)
-	j.Foreign, err = j.visited(fs, dir, names)
+	if j.Foreign, err = j.visited(fs, dir, names); j.Foreign { // Apache Kafka may have followed any controllers, or ZooKeeper.
+		j.SetHistory("")
+	}
 	return j, err
 }
 
@@ -120,6 +123,12 @@ func (j *Journal) visited(fs vfs.FS, dir string, names []string) (bool, error) {
 
 // SetClosed records the broker epoch in the clean shutdown marker that is about to be written.
 func (j *Journal) SetClosed(epoch kafka.BrokerEpoch) { j.Set(closedKey, fmt.Sprint(int64(epoch))) }
+
+// History returns the encoded metadata history to which the logs belong, or "".
+func (j *Journal) History() string { return j.Get(historyKey) }
+
+// SetHistory sets the result of History.
+func (j *Journal) SetHistory(encoded string) { j.Set(historyKey, encoded) }
 
 // Start describes the latest process that has opened the directory.
 type Start struct {

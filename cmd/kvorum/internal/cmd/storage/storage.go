@@ -35,7 +35,7 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{Use: "storage", Short: "Format, inspect and verify a node's log directories", Args: cobra.NoArgs, RunE: cli.NeedSubcommand}
 	cmd.AddCommand(formatCommand(), infoCommand(), randomUUIDCommand(), replaceCommand(), locateCommand(), verifyCommand(), replayCommand(), remoteCommand(),
-		moveMetadataCommand())
+		moveMetadataCommand(), forgetHistoryCommand())
 	return cmd
 }
 
