@@ -166,7 +166,7 @@ func (f *Fetcher) fetch(ctx context.Context) error {
 			f.failingSince = time.Time{}
 		}
 		f.core.SetPromise(f.promised())
-		f.core.SetHistory(f.history.Load().History)
+		f.core.SetHistory(*f.history.Load())
 		out := f.core.Step(time.Since(started).Milliseconds(), ev)
 		f.epoch.Store(int32(f.core.Epoch()))
 		f.noteDivergence()

@@ -25,7 +25,7 @@ const forkNoteMs = 60_000
 
 // history tracks whether the controllers' log matches this broker's log.
 type history struct {
-	own historyid.History // of the stored log
+	own historyid.Copy // the stored log, or what an empty one must continue
 	// foreign describes controllers with another history ID, once they have responded for staleLeaderMs. Until then, the responses may come from one
 	// leftover controller. foreignSinceMs is the time of the first such response since the last response of this broker's own leader.
 	foreign        string
@@ -65,14 +65,14 @@ func (c *Observer) Divergence() string {
 }
 
 // SetHistory sets the history of the stored log. It must be called between two steps.
-func (c *Observer) SetHistory(h historyid.History) { c.history.own = h }
+func (c *Observer) SetHistory(own historyid.Copy) { c.history.own = own }
 
 // Foreign reports whether the controllers have a history that does not continue this broker's.
 func (c *Observer) Foreign() bool { return c.history.foreign != "" }
 
 // checkHistory returns an error if nothing in a response may be used, not even its epoch, because its sender has another history.
 func (c *Observer) checkHistory(resp *kmsg.FetchResponse) error {
-	return historyid.Copy{History: c.history.own, End: c.end}.Check(resp)
+	return historyid.Copy{History: c.history.own.History, End: max(c.end, c.history.own.End)}.Check(resp)
 }
 
 // retryForeign handles the response of a controller for which checkHistory has returned err.

@@ -50,7 +50,7 @@ func TestObserver(t *testing.T) {
 				return ""
 			}
 			if d.Cmd == "history" {
-				c.SetHistory(historyOf(t, d))
+				c.SetHistory(historyid.Copy{History: historyOf(t, d)})
 				return ""
 			}
 			if d.Cmd == "divergence" {
