@@ -189,7 +189,7 @@ func (l *Log) finish() error {
 			return err
 		}
 	}
-	return l.failFlush(unlessExhausted(l.dir.commit()))
+	return l.failFlush(l.dir.commitRemovals()) // A manifest that a full disk has left outdated must not count as cleanly closed.
 }
 
 // complete writes everything that a clean shutdown requires, except the leader epochs. none is true if the log has no segment file.
@@ -245,7 +245,6 @@ var errRemoved = errors.New("partition was removed from the log directory")
 // directory may be renamed afterwards.
 func (l *Log) Abandon() error {
 	l.Fail(errRemoved) // Prevent Close from writing.
-	l.dir.manifest.Close()
 	l.appending.Lock()
 	err := l.dir.releaseWAL() // The segments are still open, so the kernel has not forgotten a write error.
 	l.appending.Unlock()

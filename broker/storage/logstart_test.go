@@ -19,6 +19,7 @@ func (x *tiered) asApacheKafka() { x.remove(sidecar.Manifest.Name, sidecar.Produ
 // loseManifest removes a manifest that the journal expects.
 func (x *tiered) loseManifest() {
 	x.o.Manifest, x.o.HadSegments = x.dir.manifest.Expectation(), true
+	x.o.Manifest.Required = true
 	x.remove(sidecar.Manifest.Name)
 }
 

@@ -18,6 +18,7 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/protocol/errcode"
 )
 
 // storedManifest reads the manifest of a partition directory from the disk.
@@ -176,5 +177,46 @@ func TestLostManifestHidesNoLostSegment(t *testing.T) {
 		if _, still := mustOpen(t, o).Gap(); still != incomplete {
 			t.Errorf("segment %d: a restart has changed whether the log is incomplete", lost)
 		}
+	}
+}
+
+func TestPowerLossAfterAnImportLeavesNoGap(t *testing.T) {
+	mem := pebblevfs.NewCrashableMem()
+	l := listedLog(t, mem)
+	appendSegments(t, l, []kafka.Offset{7}, []kafka.Offset{8})
+	must(t, l.dir.Remove(sidecar.Manifest.Name))
+	o := l.options
+	o.RecoveryPoint = 7
+	must(t, mustOpen(t, o).dir.Sync())
+	o = testOptions(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), l.dir.Path)
+	o.RecoveryPoint = 7
+	if _, gap, err := (&loader{Log: mustOpen(t, o)}).firstGap(); gap || err != nil {
+		t.Errorf("the log has a gap: %v", err)
+	}
+}
+
+func TestEmptyLogWithALostManifestIsComplete(t *testing.T) {
+	l := listedLog(t, pebblevfs.NewMem())
+	must(t, errors.Join(l.TruncateTo(0), l.Close(), l.dir.Remove(sidecar.Manifest.Name)))
+	o := l.options
+	o.Clean, o.Manifest = true, l.dir.manifest.Expectation()
+	if l = mustOpen(t, o); l.Loss() != nil {
+		t.Errorf("got the loss %+v", l.Loss())
+	}
+}
+
+func TestFullDiskFailsDeleteRecordsAndTheShutdownButNotTheLog(t *testing.T) {
+	full := false
+	l := listedLog(t, fullDisk(pebblevfs.NewMem(), &full, true))
+	l.SetHighWatermark(7)
+	full = true
+	if _, err := l.deletions.DeleteRecordsTo(4); errcode.CodeOf(err) != errcode.KafkaStorageError || l.Err() != nil {
+		t.Errorf("got %v, and the log has the error %v", err, l.Err())
+	}
+	if paths, err := l.DeleteOldSegments(testNow); err != nil || len(paths) == 0 {
+		t.Errorf("retention freed nothing: %v", err)
+	}
+	if l.Close() == nil {
+		t.Error("the shutdown is clean although the manifest is outdated")
 	}
 }

@@ -25,10 +25,10 @@ func Open(o Options) (*Log, error) {
 		l.verify,
 		l.restoreCorruptions,
 		l.reconcileManifest,
+		l.flushRecovered,
 		l.ownManifest,
 		l.fenceCorruption,
 		l.flushTruncation,
-		l.flushRecovered,
 		l.tiering.reconcile,
 		l.closeFiles,
 	} {

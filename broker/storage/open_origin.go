@@ -24,7 +24,7 @@ func (l *loader) loadManifest(names []string) error {
 	o := &l.options
 	m, err := importer.Load(importer.Source{
 		FS: l.dir.FS, Dir: l.dir.Path, Names: names, Expected: o.Manifest, NewID: o.ManifestID,
-		Clean: o.Clean, Known: o.HadSegments, Flushed: o.Clean || o.RecoveryPoint > 0,
+		Clean: o.Clean, Flushed: o.Clean || o.RecoveryPoint > 0,
 	})
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (l *loader) firstGap() (at kafka.Offset, found bool, _ error) {
 			})
 		}
 		if err == nil {
-			reach(l.endOfSegment(s))
+			reach(min(l.endOfSegment(s), l.LogEnd()))
 		} else if !batchscan.IsCorrupt(err) && !errors.Is(err, syscall.EIO) {
 			return 0, false, err
 		}

@@ -95,10 +95,11 @@ func (l *loader) headerShowsEpoch(c Corruption) bool {
 }
 
 // flushRecovered flushes a log with flush.messages=1 after recovery. A kill can leave records in the page cache that were still waiting for their flush.
+// It also flushes any log whose manifest is new, because its rolled segments have no markers, and a gap that a power loss left there would be legal.
 // It leaves the recovery point as it is, because the files that a later recovery point needs cannot be written on a full disk. It does not
 // touch partition.metadata either, from which the owner has yet to learn whether the log was replaced.
 func (l *loader) flushRecovered() error {
-	if l.config.Load().FlushMessages != 1 || l.RecoveryPoint() >= l.LogEnd() {
+	if l.config.Load().FlushMessages != 1 && l.origin == manifest.Own || l.RecoveryPoint() >= l.LogEnd() {
 		return nil
 	}
 	w := pendingWork{names: true}

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -112,10 +113,15 @@ func (d *Deletions) deleteRecords(to kafka.Offset, tiered bool) (kafka.Offset, e
 		return l.LogStart(), err
 	}
 	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
-	if err := l.dir.commit(); err != nil && l.check() == nil {
+	switch err := l.dir.commit(); {
+	case err == nil || l.check() != nil:
+		return l.LogStart(), l.check()
+	case vfs.Exhausted(err): // The log stays online, so that retention can free the space.
+		l.owner.Schedule(l, RetentionTask)
+		return 0, errcode.New(errcode.KafkaStorageError, "the disk is too full to store the log start offset of %s; try again", l.options.Partition)
+	default:
 		return 0, l.fail(err)
 	}
-	return l.LogStart(), l.check()
 }
 
 // request advances the log start offset without waiting for an fsync, unless the log is tiered.

@@ -222,9 +222,6 @@ type logEntry struct {
 	gone        bool // deleted, stray or moved
 	incomplete  bool // becomes a stray because it has lost records
 
-	// expected is what the journal expected of the manifest at startup, until the log is opened.
-	expected storage.ManifestExpectation
-
 	// The checkpointed offsets, which apply until the log is opened. high is NoOffset if it has no checkpoint.
 	recovery, start, high kafka.Offset
 	hasStart              bool // the log start offset needs a checkpoint even if it is 0
@@ -356,13 +353,13 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 		d.dropTopicIDs(e.parent, e)
 	}
 	options := d.logOptions(e, id, d.o.Config(e.partition.Topic))
+	options.Manifest = e.expectation(id)
 	options.Cleaned = d.Cleaner.cleaned(e)
 	l, err := storage.Open(options)
 	if err != nil {
 		d.checkFsync(e.parent, err)
 		return nil, err
 	}
-	e.expected = storage.ManifestExpectation{}
 	d.verifyOpened(e, l)
 	if e.high != kafka.NoOffset {
 		l.SetHighWatermark(e.high)

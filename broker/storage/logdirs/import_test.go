@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/checkpoint"
@@ -176,5 +180,95 @@ func TestDamagedManifestAndJournal(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// visitedLedger returns a stopped ledger in which Apache Kafka has deleted the records below offset 9, and has compacted a segment away.
+func visitedLedger(t *testing.T, keepsManifest bool) *ledger {
+	x := newLedger(t)
+	x.stop()
+	x.visit()
+	mustSucceed(t, vfs.Replace(x.mem, "/a/"+checkpoint.LogStart, checkpoint.Offsets{part("t", 0): 9}.Append(nil)))
+	if x.remove("12"+logfile.Log, "12"+logfile.Index, "12"+logfile.TimeIndex, "12"+logfile.TxnIndex); !keepsManifest {
+		x.remove(sidecar.Manifest.Name)
+	}
+	return x
+}
+
+// failJournal fails the writes of the journal, as on a disk that has space only for smaller files.
+func failJournal(op errorfs.Op) error {
+	if (op.Kind == errorfs.OpFileWrite || op.Kind == errorfs.OpFileWriteAt) && strings.Contains(op.Path, sidecar.Journal.Name) {
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
+func TestPendingImportFollowsTheDirectory(t *testing.T) {
+	p := part("t", 0)
+	for name, before := range map[string]func(*ledger, *Dirs){
+		"unassigned": func(_ *ledger, d *Dirs) { d.ForgetUnless(func(kafka.TopicPartition) bool { return false }) },
+		"deleted and restored": func(_ *ledger, d *Dirs) {
+			mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+			_, err := d.Restore(p, topicA)
+			mustSucceed(t, err)
+		},
+		"restarted": func(*ledger, *Dirs) {},
+	} {
+		for _, keepsManifest := range []bool{true, false} {
+			x := visitedLedger(t, keepsManifest)
+			d := mustOpenDirs(t, inventoryOptions(t, x.mem, "/a"))
+			before(x, d)
+			mustSucceed(t, d.Close(3))
+			x.open()
+			if storagetest.ReadAll(t, x.l, 1<<20); x.l.LogStart() != 9 || x.l.Corruptions().First() != nil {
+				t.Errorf("%s, manifest %t: got the start %d and the corruption %v", name, keepsManifest, x.l.LogStart(), x.l.Corruptions().First())
+			}
+		}
+	}
+}
+
+func TestImportOutlivesAJournalThatCannotBeWritten(t *testing.T) {
+	x := visitedLedger(t, true)
+	_ = mustOpenDirs(t, inventoryOptions(t, errorfs.Wrap(x.mem, errorfs.InjectorFunc(failJournal)), "/a")).Close(3) // It still writes the checkpoints.
+	if x.open(); x.l.LogStart() != 9 || x.l.Corruptions().First() != nil {
+		t.Errorf("after Apache Kafka: got the start %d and the corruption %v", x.l.LogStart(), x.l.Corruptions().First())
+	}
+	x = newLedger(t)
+	want := x.l.Deletions().Note().State
+	x.stop()
+	x.asLastRelease()
+	x.inject = failJournal
+	x.open()
+	x.kill()
+	x.inject = nil
+	if x.open(); x.l.Deletions().Note().State != want {
+		t.Errorf("after the last release: got %+v, want %+v", x.l.Deletions().Note().State, want)
+	}
+}
+
+func TestExpectationDoesNotApplyToANamesake(t *testing.T) {
+	x, p := newLedger(t), part("t", 0)
+	mustSucceed(t, x.l.Roll(testNow))
+	e := x.d.detach(p)
+	mustSucceed(t, x.l.Flush()) // The background flush can run until the log is closed.
+	_, err := x.d.closeAndRename(e, deleting)
+	mustSucceed(t, err)
+	x.d.refreshCheckpoints(x.d.dirs[0])
+	l, err := x.d.Create(p, kafka.TopicID{0xbb}, defaultConfig(), kafka.DirectoryUnassigned)
+	mustSucceed(t, err, l.CreateDir())
+	x.stop()
+	if loss := mustGet(t, mustOpenDirs(t, inventoryOptions(t, x.mem, "/a")), p).Loss(); loss != nil {
+		t.Errorf("the new log reports %+v", loss)
+	}
+}
+
+func TestRestoredLogWithoutItsManifestHidesNoLostSegment(t *testing.T) {
+	x, p := newLedger(t), part("t", 0)
+	x.mayLose = true
+	mustSucceed(t, x.d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+	_, err := x.d.Restore(p, topicA)
+	mustSucceed(t, err)
+	if x.remove(sidecar.Manifest.Name, "12"+logfile.Log); mustGet(t, x.d, p).Loss() == nil {
+		t.Error("the lost segment is not reported")
 	}
 }

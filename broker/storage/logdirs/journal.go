@@ -11,6 +11,9 @@ import (
 	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/journal"
+	"kvorum/broker/storage/internal/logfile"
+	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/kafka"
 	"kvorum/internal/release"
 	"kvorum/internal/vfs"
 )
@@ -24,21 +27,65 @@ var obsoleteMarks = journal.ReleaseMarks(release.Unsupported)
 
 func newManifestID() editlog.ID { return editlog.ID(rand.Int64N(math.MaxInt64) + 1) }
 
-// expectManifests gives the logs that scan has found their expectations, and removes all others from the journal. If another program wrote the logs last, each
-// of them awaits its import instead.
-func (dir *directory) expectManifests(logs []*logEntry) {
-	j, found, token := dir.journal, map[string]bool{}, newManifestID()
-	for _, e := range logs {
-		if j.Foreign {
-			j.Expect(e.name, storage.ManifestExpectation{Import: token})
+// markForeign records that another program wrote the logs of a directory last. It must succeed before any of them is opened or renamed. An outdated manifest
+// gets the mark itself. A current or future log without one is listed in the journal, because a manifest for each would delay the startup.
+func (d *Dirs) markForeign(dir *directory, names []string) error {
+	return parallel(names, closeConcurrency, func(name string) error {
+		_, kind := parseDirName(name)
+		if kind == notPartition {
+			return nil
 		}
-		e.expected, found[e.name] = j.Expectation(e.name), true
-	}
-	for _, name := range j.Expected() {
-		if !found[name] {
-			j.Expect(name, storage.ManifestExpectation{})
+		renamed := kind != current && kind != future
+		if !renamed {
+			dir.journal.AwaitImport(name)
+		}
+		return d.markVisited(dir, name, renamed)
+	})
+}
+
+// markVisited marks the manifest in a partition directory if it is outdated. If create is true, it also gives a directory without a manifest one, so that the
+// log is imported under any name. Without that, the log would count as one that has lost its manifest, which is safe but needless.
+func (d *Dirs) markVisited(dir *directory, name string, create bool) error {
+	path := d.o.FS.PathJoin(dir.Path, name)
+	names, err := d.o.FS.List(path)
+	switch {
+	case err != nil: // The log cannot be opened either.
+		return nil
+	case slices.Contains(names, sidecar.Manifest.Name) && dir.journal.Outdates(names):
+		return importer.MarkVisited(d.o.FS, path)
+	case create && !slices.Contains(names, sidecar.Manifest.Name) && len(logfile.Offsets(names, logfile.Log)) > 0:
+		if err := importer.MarkVisited(d.o.FS, path); !vfs.Exhausted(err) {
+			return err
 		}
 	}
+	return nil
+}
+
+// dropStaleExpectations removes the expectations of the partition directories that no longer exist.
+func (dir *directory) dropStaleExpectations(names []string) {
+	names = slices.Sorted(slices.Values(names))
+	for _, name := range dir.journal.Expected() {
+		if _, exists := slices.BinarySearch(names, name); !exists {
+			dir.journal.Expect(name, storage.ManifestExpectation{})
+		}
+	}
+}
+
+// expectation returns what the manifest of a log must have. Only a log that neither the journal nor a rename by this release explains may lack one.
+func (e *logEntry) expectation(topic kafka.TopicID) storage.ManifestExpectation {
+	if _, listed := e.parent.listed(e.partition, topic); listed && !e.future {
+		return e.parent.journal.Expectation(e.name)
+	}
+	return storage.ManifestExpectation{Required: (e.future || e.restored) && !e.parent.journal.AwaitsImport(e.name)}
+}
+
+// forgetManifest removes the expectation of a log whose directory is about to be renamed or has lost its files.
+func (d *Dirs) forgetManifest(dir *directory, name string) {
+	if dir.journal.AwaitsImport(name) {
+		d.checkFsync(dir, d.markVisited(dir, name, true))
+	}
+	dir.journal.Expect(name, storage.ManifestExpectation{})
+	d.saveJournal(dir)
 }
 
 // takeOver makes a directory this release's. Each step can be repeated, and needs the previous ones to be durable:

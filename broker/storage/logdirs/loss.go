@@ -224,8 +224,7 @@ func (d *Dirs) forgetIn(dir *directory, p kafka.TopicPartition) {
 	if dir.inventory != nil {
 		dir.inventory.remove(p)
 	}
-	dir.journal.Expect(p.String(), storage.ManifestExpectation{})
-	d.saveJournal(dir)
+	d.forgetManifest(dir, p.String())
 }
 
 // ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.

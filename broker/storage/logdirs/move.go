@@ -339,6 +339,7 @@ func (m *Moves) renameDir(parent *directory, from, to string) error {
 // be held.
 func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	name := dirName(f.partition, current, kafka.UUID{})
+	m.logs.forgetManifest(f.parent, f.name)
 	if err := m.renameDir(f.parent, f.name, name); err != nil {
 		return nil, err
 	}
@@ -346,8 +347,7 @@ func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	e := &logEntry{
 		partition: f.partition, parent: f.parent, name: name, recovery: f.recovery, start: f.start, hasStart: f.hasStart, high: f.high, clean: f.clean,
 	}
-	e.expected = f.expected // The log may still await its import.
-	m.logs.noteManifest(e, name, e.expected)
+	m.logs.noteManifest(e, name, storage.ManifestExpectation{})
 	m.logs.makeCurrent(e, true)
 	return e, nil
 }

@@ -14,7 +14,7 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, Disk: e.parent.disk, SharedWait: &e.parent.sharedWait, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
-		RollPace: &e.parent.rollPace, Manifest: e.expected, ManifestID: newManifestID(),
+		RollPace: &e.parent.rollPace, ManifestID: newManifestID(),
 		// The controllers do not rely on a future log, but it must know whether it is incomplete when it becomes current.
 		DetectLoss: d.o.Lost != nil,
 	}

@@ -102,11 +102,11 @@ func (env *environment) pause(ctx context.Context, duration time.Duration) bool 
 }
 
 // recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean. It also opens those that await their import,
-// because only the journal knows that their manifests are outdated.
+// because only the journal knows why they have no manifest.
 func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
 	defer d.markRecovered(dir)
 	todo := d.listAll(func(e *logEntry) bool {
-		return e.parent == dir && e.log.Load() == nil && (!dir.clean || dir.journal.Expectation(e.partition.String()).Import != 0)
+		return e.parent == dir && e.log.Load() == nil && (!dir.clean || dir.journal.AwaitsImport(e.partition.String()))
 	})
 	if len(todo) == 0 {
 		return

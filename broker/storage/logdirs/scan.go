@@ -57,6 +57,11 @@ func (d *Dirs) scan(dir *directory) error {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
+	if dir.dropStaleExpectations(names); j.Foreign {
+		if err := d.markForeign(dir, names); err != nil {
+			return fmt.Errorf("prepare the import of the logs in %s: %w", dir.Path, err)
+		}
+	}
 	d.openInventory(dir, names, recovery, high)
 	dir.recallCorruptWAL(names)
 	d.Cleaner.load(dir, cleaned)
@@ -73,7 +78,6 @@ func (d *Dirs) scan(dir *directory) error {
 		}
 	}
 	d.Moves.checkCopies(dir)
-	dir.expectManifests(d.listAll(func(e *logEntry) bool { return e.parent == dir }))
 	if err := d.ensureTakenOver(dir); err != nil {
 		return err
 	}

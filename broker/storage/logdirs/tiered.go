@@ -63,7 +63,7 @@ func notTieredProblem(p kafka.TopicPartition) problem.Problem {
 
 func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) problem.Problem {
 	return problem.Problem{
-		Kind: problem.RemoteReplicaIncomplete, Warning: true, Partitions: []string{p.String()},
+		Kind: problem.RemoteReplicaIncomplete, Partitions: []string{p.String()},
 		Summary: fmt.Sprintf("tiered storage is disabled for topic %s, and a replica of %s lacks the records before offset %d", p.Topic, p, localStart),
 		Impact:  "while that replica is the leader, consumers of those records wait",
 		Remedy: "a follower copies the records; if that does not end, check its log, its free disk space, and that its principal may READ the topic; " +

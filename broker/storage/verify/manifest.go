@@ -99,13 +99,13 @@ func (d *LogDir) newVerifier(dir string, recoveryPoint kafka.Offset) (*verifier,
 	}
 	slices.Sort(names)
 	name := d.fs.PathBase(dir)
-	_, known := d.journal.Log(name)
-	expected := d.journal.Expectation(name)
-	if d.journal.Foreign {
-		expected = manifest.Expectation{Import: math.MaxInt64}
+	var expected manifest.Expectation
+	if _, listed := d.journal.Log(name); listed && !d.journal.Foreign {
+		expected = d.journal.Expectation(name)
 	}
 	m, err := importer.Load(importer.Source{
-		FS: d.fs, Dir: dir, Names: names, Expected: expected, Clean: recoveryPoint == math.MaxInt64, Known: known, Flushed: recoveryPoint > 0,
+		FS: d.fs, Dir: dir, Names: names, Expected: expected, Clean: recoveryPoint == math.MaxInt64, Flushed: recoveryPoint > 0,
+		Visited: d.journal.Outdates(names),
 	})
 	return &verifier{logDir: d, fs: d.fs, dir: dir, manifest: m, recoveryPoint: recoveryPoint, open: map[kafka.ProducerID]bool{}}, names, err
 }

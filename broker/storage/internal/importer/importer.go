@@ -3,7 +3,6 @@
 package importer
 
 import (
-	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
@@ -57,8 +56,8 @@ type Source struct {
 	NewID editlog.ID
 	// Clean is true if the broker shut down cleanly, so that the expectation is up to date.
 	Clean bool
-	// Known is true if the journal lists the log. Flushed is true if the log has been flushed, which writes a manifest.
-	Known, Flushed bool
+	// Flushed is true if the log has been flushed, which writes a manifest. Visited is true if MarkVisited is still due.
+	Flushed, Visited bool
 }
 
 // Load returns the manifest of a log. Its origin tells which case applies:
@@ -69,7 +68,6 @@ type Source struct {
 //
 // In the last two cases, the file is replaced by the result's first write.
 func Load(s Source) (*manifest.Manifest, error) {
-	s.NewID = cmp.Or(s.Expected.Import, s.NewID)
 	f, condition, err := editlog.Read(s.FS, s.FS.PathJoin(s.Dir, sidecar.Manifest.Name), s.Expected.Position, s.NewID)
 	if err != nil {
 		return nil, err
@@ -77,9 +75,8 @@ func Load(s Source) (*manifest.Manifest, error) {
 	m, id := &manifest.Manifest{File: f}, f.Last().ID
 	hasObsolete := slices.ContainsFunc(s.Names, Obsolete)
 	hasFiles := hasObsolete || len(logfile.Offsets(s.Names, logfile.Log)) > 0
-	switch {
-	case condition == editlog.Absent && hasFiles && (!s.Known || hasObsolete || s.Expected.Import != 0),
-		condition != editlog.Absent && s.Expected.Import != 0 && (condition == editlog.Damaged || id != s.Expected.Import):
+	switch origin, _ := m.Origin(); {
+	case origin == manifest.Visited, s.Visited, condition == editlog.Absent && hasFiles && (!s.Expected.Required || hasObsolete):
 		m.Reset(s.NewID, manifest.Lasting)
 		return m, convert(s, m)
 	case condition == editlog.Damaged, condition == editlog.Absent && hasFiles && s.Flushed,
@@ -92,6 +89,18 @@ func Load(s Source) (*manifest.Manifest, error) {
 		}
 	}
 	return m, nil
+}
+
+// MarkVisited durably records in a partition directory that another program has written its log, so that the fact follows the directory through renames.
+func MarkVisited(fs vfs.FS, dir string) error {
+	f, _, err := editlog.Read(fs, fs.PathJoin(dir, sidecar.Manifest.Name), editlog.Position{}, 0)
+	if err != nil {
+		return err
+	}
+	m := &manifest.Manifest{File: f}
+	m.RequireSync() // A killed process may have written the same edit.
+	m.SetOrigin(manifest.Visited, kafka.NoOffset)
+	return m.Sync()
 }
 
 // Peek is like Load for a reader that has no journal, and does not open the log.

@@ -3,6 +3,7 @@
 package journal
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -23,8 +24,8 @@ type Journal struct {
 	*editlog.File
 	// Condition is the state in which the file was found.
 	Condition editlog.Condition
-	// Foreign is true if Apache Kafka or an earlier release wrote the logs last, so that any manifests are outdated.
-	Foreign bool
+	// Foreign is true if Apache Kafka or an earlier release wrote the logs last. ByKafka is true in the first case.
+	Foreign, ByKafka bool
 	// HasInventory is true if Logs is known to be complete.
 	HasInventory bool
 	// ValuesLost is true if values may be missing.
@@ -73,10 +74,12 @@ func Read(fs vfs.FS, dir string) (*Journal, error) {
 	// An earlier release writes its files even if the marks then stop it, before it opens a log.
 	marked := !slices.ContainsFunc(OwnMarks, func(name string) bool { return !slices.Contains(names, name) })
 	if j.Foreign = !marked && slices.ContainsFunc(names, importer.ObsoleteInLogDir); j.Foreign {
-		return j, j.convert(fs, dir, names)
+		j.ByKafka, err = j.visited(fs, dir, names) // It may have run after that release.
+		return j, errors.Join(err, j.convert(fs, dir, names))
 	}
 	j.checkValues(marked)
-	if j.Foreign, err = j.visited(fs, dir, names); j.Foreign { // Apache Kafka may have followed any controllers, or ZooKeeper.
+	if j.ByKafka, err = j.visited(fs, dir, names); j.ByKafka { // Apache Kafka may have followed any controllers, or ZooKeeper.
+		j.Foreign = true
 		j.SetHistory("")
 	}
 	return j, err
@@ -197,28 +200,39 @@ func (j *Journal) SetTopicID(name string, id kafka.TopicID) { j.Set(topicIDKey+n
 // DeleteTopicID undoes SetTopicID.
 func (j *Journal) DeleteTopicID(name string) { j.Delete(topicIDKey + name) }
 
-// Expectation returns what the manifest in a partition directory must have.
+// Outdates reports whether another program has written a partition directory with the given files since any manifest in it. An earlier release leaves its files
+// in every log that it opens.
+func (j *Journal) Outdates(names []string) bool {
+	return j.ByKafka || j.Foreign && slices.ContainsFunc(names, importer.Obsolete)
+}
+
+// Expectation returns what the manifest in a partition directory must have, if it belongs to the log that the journal lists under that name.
 func (j *Journal) Expectation(name string) manifest.Expectation {
 	n, _ := j.Numbers(manifestKey+name, 4)
-	pending, _ := j.Numbers(importKey+name, 1)
 	return manifest.Expectation{
 		Position:     editlog.Position{ID: editlog.ID(n[0]), Sequence: uint64(n[1])},
-		FirstSegment: kafka.Offset(n[2]), LastSegment: kafka.Offset(n[3]), Import: editlog.ID(pending[0]),
+		FirstSegment: kafka.Offset(n[2]), LastSegment: kafka.Offset(n[3]), Required: !j.AwaitsImport(name),
 	}
 }
 
-// Expect replaces the expectation for a partition directory. The zero value removes it.
+// Expect replaces the expectation for a partition directory, and ends the wait for its import. The zero value removes the expectation.
 func (j *Journal) Expect(name string, x manifest.Expectation) {
-	var position, pending string
+	var position string
 	if x.Sequence > 0 {
 		position = fmt.Sprint(int64(x.ID), int64(x.Sequence), int64(x.FirstSegment), int64(x.LastSegment))
 	}
-	if x.Import != 0 {
-		pending = fmt.Sprint(int64(x.Import))
-	}
 	j.Set(manifestKey+name, position)
-	j.Set(importKey+name, pending)
+	j.Delete(importKey + name)
 }
+
+// AwaitImport records that the log in a partition directory comes from another program, so that it may lack a manifest.
+func (j *Journal) AwaitImport(name string) {
+	j.Delete(manifestKey + name)
+	j.Set(importKey+name, "1")
+}
+
+// AwaitsImport reports whether AwaitImport was called last.
+func (j *Journal) AwaitsImport(name string) bool { return j.Get(importKey+name) != "" }
 
 // Expected returns the names of the partition directories that have an expectation, in no particular order.
 func (j *Journal) Expected() []string { return slices.Concat(j.Keys(manifestKey), j.Keys(importKey)) }

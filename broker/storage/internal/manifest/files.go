@@ -83,7 +83,9 @@ func (m *Manifest) SetSnapshot(at kafka.Offset, data []byte) {
 
 // StoreSnapshot is like SetSnapshot, but the next Sync makes the entry durable.
 func (m *Manifest) StoreSnapshot(at kafka.Offset, data []byte) {
-	m.Set(logfile.Name(at, logfile.Snapshot), describeSnapshot(data))
+	name := logfile.Name(at, logfile.Snapshot)
+	m.Delete(name) // An equal value may only be a hint.
+	m.Set(name, describeSnapshot(data))
 }
 
 func describeSnapshot(data []byte) string {

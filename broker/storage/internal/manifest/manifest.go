@@ -205,6 +205,8 @@ const (
 	Converted
 	// Lost means that the previous manifest was missing, corrupt or older than the journal expects.
 	Lost
+	// Visited means that another program has written the log since, so that the entries are outdated.
+	Visited
 )
 
 // Origin returns the manifest's origin, and the offset in the name of a converted log's start file or kafka.NoOffset.
@@ -230,8 +232,8 @@ type Expectation struct {
 	// Position is an edit that was durable. FirstSegment and LastSegment are the lowest and the highest listed base offsets then, or NoOffset.
 	editlog.Position
 	FirstSegment, LastSegment kafka.Offset
-	// Import is not 0 if another program has written the log, unless the manifest has that ID. The importer gives it to the manifest that it writes.
-	Import editlog.ID
+	// Required is true if this release has written the log, so that it has a manifest once it has been flushed. Otherwise a log without one is imported.
+	Required bool
 }
 
 // Expectation returns what a journal may expect of the manifest.
