@@ -233,6 +233,5 @@ func (b *Broker) damageStart(name kafka.TopicPartition, n int) {
 	}
 	dir := "/" + name.String()
 	must(sidecar.Dir{FS: b.fs, Path: dir}.RemoveDurably(sidecar.Manifest.Name))
-	delete(b.inventory, name)
 	delete(b.requested, name)
 }
