@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/broker/kvorumtest"
+	"kvorum/metadatalog/nodedir"
 )
 
 // startRepairCluster starts brokers whose balancer evaluates often.
@@ -71,6 +72,11 @@ func TestBalancerReplacesReplicasOfFailedDirectory(t *testing.T) {
 	cluster, sh := startRepairCluster(t, 3, kvorumtest.PropertyOf(3, "log.dirs", filepath.ToSlash(good+","+bad)),
 		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 6, Replicas: 2}))
 	sh.awaitOutput(t, "cluster health", "healthy: 6 partitions")
+	meta, err := nodedir.ReadMeta(bad)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh.awaitOutput(t, "metadata at now /topics", meta.DirectoryID.String()) // The broker reports the directories of its replicas in the background.
 	cluster.Stop(3)
 	if err := os.Rename(bad, bad+".away"); err != nil {
 		t.Fatal(err)
