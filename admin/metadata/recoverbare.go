@@ -3,7 +3,6 @@ package metadata
 import (
 	"errors"
 	"fmt"
-	"kvorum/metadatalog/historyid"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"kvorum/broker/storage/setaside"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/nodedir"
 )
 

@@ -171,6 +171,7 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	fs, parent := d.o.FS, e.parent
 	var described strayMetadata
 	if kind == stray {
+		d.carryImport(e)
 		described = d.Strays.writeDescription(e, name)
 	}
 	if err := d.renameIn(parent, e.name, name); err != nil {

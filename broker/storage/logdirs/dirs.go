@@ -227,6 +227,7 @@ type logEntry struct {
 	hasStart              bool // the log start offset needs a checkpoint even if it is 0
 	clean                 bool
 	restored              bool         // restored after its topic was deleted
+	foreign               bool         // awaited its import at startup
 	killed                bool         // found after an unclean shutdown, and not opened since
 	flushedMs             atomic.Int64 // start of the current flush.ms interval
 }

@@ -8,11 +8,14 @@ import (
 
 // A journal names the metadata history to which the logs of its directory belong, so that they stay protected if the node's metadata log is lost.
 
-// Histories returns the history of each online directory that has one, by the directory's path.
+// Histories returns the history of each online directory that has one, by the directory's path. A directory without current logs has nothing to protect,
+// and can have kept an outdated history, because a visit of Apache Kafka leaves no sign in it.
 func (d *Dirs) Histories() map[string]historyid.Copy {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
 	all := map[string]historyid.Copy{}
 	for _, dir := range d.dirs {
-		if c, ok := historyid.ParseCopy(dir.journal.History()); ok && dir.offline() == nil {
+		if c, ok := historyid.ParseCopy(dir.journal.History()); ok && dir.logs > 0 && dir.offline() == nil {
 			all[dir.Path] = c
 		}
 	}

@@ -35,30 +35,39 @@ func (d *Dirs) markForeign(dir *directory, names []string) error {
 		if kind == notPartition {
 			return nil
 		}
-		renamed := kind != current && kind != future
-		if !renamed {
-			dir.journal.AwaitImport(name)
+		path := d.o.FS.PathJoin(dir.Path, name)
+		files, _ := d.o.FS.List(path) // A directory that cannot be listed cannot be opened either.
+		if slices.Contains(files, sidecar.Manifest.Name) && dir.journal.Outdates(files) {
+			if err := importer.MarkVisited(d.o.FS, path); err != nil {
+				return err
+			}
 		}
-		return d.markVisited(dir, name, renamed)
+		if kind != current && kind != future {
+			return d.markUnimported(path)
+		}
+		dir.journal.AwaitImport(name)
+		return nil
 	})
 }
 
-// markVisited marks the manifest in a partition directory if it is outdated. If create is true, it also gives a directory without a manifest one, so that the
-// log is imported under any name. Without that, the log would count as one that has lost its manifest, which is safe but needless.
-func (d *Dirs) markVisited(dir *directory, name string, create bool) error {
-	path := d.o.FS.PathJoin(dir.Path, name)
-	names, err := d.o.FS.List(path)
-	switch {
-	case err != nil: // The log cannot be opened either.
+// markUnimported gives a foreign log that has no manifest a marked one, so that it is imported under any name. Without that, the log would count as one that
+// has lost its manifest, which is safe but needless.
+func (d *Dirs) markUnimported(path string) error {
+	files, _ := d.o.FS.List(path) // A directory that cannot be listed cannot be opened either.
+	if slices.Contains(files, sidecar.Manifest.Name) || len(logfile.Offsets(files, logfile.Log)) == 0 {
 		return nil
-	case slices.Contains(names, sidecar.Manifest.Name) && dir.journal.Outdates(names):
-		return importer.MarkVisited(d.o.FS, path)
-	case create && !slices.Contains(names, sidecar.Manifest.Name) && len(logfile.Offsets(names, logfile.Log)) > 0:
-		if err := importer.MarkVisited(d.o.FS, path); !vfs.Exhausted(err) {
-			return err
-		}
+	}
+	if err := importer.MarkVisited(d.o.FS, path); !vfs.Exhausted(err) {
+		return err
 	}
 	return nil
+}
+
+// carryImport lets a pending import follow a directory that is about to be renamed. The log must not be open, and e.mu must be held, so that no import runs.
+func (d *Dirs) carryImport(e *logEntry) {
+	if e.foreign {
+		d.checkFsync(e.parent, d.markUnimported(d.o.FS.PathJoin(e.parent.Path, e.name)))
+	}
 }
 
 // dropStaleExpectations removes the expectations of the partition directories that no longer exist.
@@ -81,9 +90,6 @@ func (e *logEntry) expectation(topic kafka.TopicID) storage.ManifestExpectation 
 
 // forgetManifest removes the expectation of a log whose directory is about to be renamed or has lost its files.
 func (d *Dirs) forgetManifest(dir *directory, name string) {
-	if dir.journal.AwaitsImport(name) {
-		d.checkFsync(dir, d.markVisited(dir, name, true))
-	}
 	dir.journal.Expect(name, storage.ManifestExpectation{})
 	d.saveJournal(dir)
 }

@@ -339,6 +339,7 @@ func (m *Moves) renameDir(parent *directory, from, to string) error {
 // be held.
 func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	name := dirName(f.partition, current, kafka.UUID{})
+	m.logs.carryImport(f)
 	m.logs.forgetManifest(f.parent, f.name)
 	if err := m.renameDir(f.parent, f.name, name); err != nil {
 		return nil, err

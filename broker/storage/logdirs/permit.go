@@ -88,7 +88,7 @@ func (r *Retention) Problems() (all []problem.Problem) {
 	defer r.mu.Unlock()
 	if r.failure != nil {
 		all = append(all, problem.Problem{
-			Kind: problem.RetentionUnconfirmed,
+			Kind:    problem.RetentionUnconfirmed,
 			Summary: fmt.Sprintf("retention and compaction are waiting for a controller to confirm the configs: %v", r.failure),
 			Impact:  "disk usage grows; on a nearly full disk, the broker deletes what has expired under the last configs that it knows",
 			Remedy:  "make sure that a controller is active and that the broker can reach it; the broker retries automatically",
@@ -96,7 +96,7 @@ func (r *Retention) Problems() (all []problem.Problem) {
 	}
 	if r.clockLead > maxClockLead {
 		all = append(all, problem.Problem{
-			Kind: problem.ClockAhead,
+			Kind:    problem.ClockAhead,
 			Summary: fmt.Sprintf("the broker's clock is %v ahead of the clocks of the other nodes", r.clockLead.Round(time.Minute)),
 			Impact:  "records expire by the earlier time, so they are deleted late if this broker's clock is the correct one",
 			Remedy:  "synchronize the clocks of all nodes; the warning ends with the next retention check",

@@ -103,6 +103,7 @@ func (r *Retained) retain(e *logEntry, k RetainedLog, keepMs int64) (done bool, 
 		r.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
 		return true, r.logs.rename(e, deleting)
 	}
+	r.logs.carryImport(e)
 	if err := r.renameIn(e.parent, e.name, name); err != nil {
 		return true, err
 	}

@@ -70,6 +70,7 @@ func (d *Dirs) scan(dir *directory) error {
 		p, kind := parseDirName(name)
 		e := &logEntry{partition: p, parent: dir, name: name, clean: dir.clean, killed: !dir.clean, recovery: recovery[p], start: start[p], high: kafka.NoOffset}
 		_, e.hasStart = start[p]
+		e.foreign = j.AwaitsImport(name)
 		if hw, ok := high[p]; ok {
 			e.high = hw
 		}

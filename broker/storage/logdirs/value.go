@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/journal"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/vfs"
 )
 
 // value is the sidecar.Value of a log directory.
@@ -31,7 +32,10 @@ func (v value) Store(content any) error {
 	case !v.dir.takenOver.Load(): // The next start would import the files of an earlier release again, and so undo the change.
 		err = errors.New("the disk is too full to import the directory")
 	default:
-		err = v.Value.Store(content)
+		if err = v.Value.Store(content); vfs.NoSpace(err) && v.dir.disk != nil {
+			v.dir.disk.Refresh() // This releases the reserve.
+			err = v.Value.Store(content)
+		}
 		v.env.checkFsync(v.dir, err)
 	}
 	if err != nil {

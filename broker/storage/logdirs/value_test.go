@@ -5,15 +5,19 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/vfstest"
 )
@@ -127,5 +131,27 @@ func TestValueCannotBeStoredAfterClose(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, diskWith(t, nil), "/a"))
 	if mustSucceed(t, d.Close(1)); d.Value("/a", sidecar.ProducerIDs).Store(1) == nil {
 		t.Error("Store has succeeded without a write")
+	}
+}
+
+func TestValueOnAFullDiskReleasesTheReserve(t *testing.T) {
+	var full atomic.Bool
+	o := inventoryOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full.Load() && op.Kind == errorfs.OpFileWrite {
+			return syscall.ENOSPC
+		}
+		return nil
+	})), "/a")
+	disk, err := diskspace.Open("/a", diskspace.Options{Logger: o.Logger, Measure: func(string) (diskspace.Usage, error) {
+		full.Store(false)
+		return diskspace.Usage{Free: 1 << 30, Total: 1 << 30}, nil
+	}})
+	mustSucceed(t, err)
+	o.Disks = map[string]*diskspace.Disk{"/a": disk}
+	d := mustOpenDirs(t, o)
+	full.Store(true)
+	mustSucceed(t, d.Value("/a", sidecar.ISRJournal).Store("evidence"))
+	if got := storedValue(t, d, sidecar.ISRJournal); got != `"evidence"` {
+		t.Errorf("got %s", got)
 	}
 }

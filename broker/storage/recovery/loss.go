@@ -15,7 +15,7 @@ type Loaded struct {
 	Gap kafka.Offset
 
 	// RecoveryPoint and HighWatermark come from the checkpoints, Listed from the manifest, and HadSegments from the log directory's journal. The log has
-	// durably reached each of them.
+	// reached each of them. A power loss can remove a first segment that was never flushed, which then counts as a loss too.
 	RecoveryPoint, HighWatermark kafka.Offset
 	Listed                       []kafka.Offset
 	HadSegments                  bool

@@ -1,5 +1,5 @@
 // Package importer converts what Apache Kafka and releases up to 0.10.0 have left in a log directory (docs/internals/formats/import.md). It is the only code
-// that reads the files of those releases, and the only code that infers a log's state instead of reading it from a manifest. It writes no file itself.
+// that reads the files of those releases, and the only code that infers a log's state instead of reading it from a manifest.
 package importer
 
 import (
