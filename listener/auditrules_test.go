@@ -68,7 +68,7 @@ func TestEveryChangeNamesItsResourcesAndNoSecrets(t *testing.T) {
 		populate(reflect.ValueOf(req).Elem(), "")
 		populate(reflect.ValueOf(resp).Elem(), "")
 		switch api.Key { // These documents are the change, and hold no secrets.
-		case protocol.KeyAlterBalancer, protocol.KeyAlterGuardrails, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords:
+		case protocol.KeyAlterBalancer, protocol.KeyAlterGuardrails, protocol.KeyStartScrub, protocol.KeySkipCorruptRecords, protocol.KeyAlterLosses:
 			req.(*protocol.DocumentRequest).Document = []byte("{}")
 		}
 		out, record := audited(false)
