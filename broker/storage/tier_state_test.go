@@ -17,7 +17,7 @@ func TestStatesThatPermitDeletionsNeedEvidence(t *testing.T) {
 		untiered := f.Marked && confirmed && !f.Enabled && !f.Presumed
 		for rule, holds := range map[string]bool{
 			"ordinary retention applies only without any sign of tiering":  (s == tier.Local) == (!f.Enabled && !f.Marked && !f.Presumed),
-			"the mark is removed only if it protects nothing":        (s == tier.Leaving) == (untiered && !f.Prefix),
+			"the mark is removed only if it protects nothing":              (s == tier.Leaving) == (untiered && !f.Prefix),
 			"a prefix is missing only if the metadata knows the topic":     s.LacksPrefix() == (untiered && f.Prefix && f.TopicKnown),
 			"remote records are discarded only on the operator's decision": s != tier.Discarding || f.Disabled,
 		} {
