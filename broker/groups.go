@@ -132,6 +132,7 @@ func (b *Broker) electCoordinators(c *image.Changes, im *image.Image, fromSnapsh
 	// A snapshot does not show why a topic is missing. After a quorum recovery, the topic may have been lost and can still be adopted.
 	provesDeletions := !fromSnapshot || !quorumrecovery.Recovered(im)
 	b.groups.Follow(c)
+	b.followLostTails(c)
 	b.shareStates.Follow(c, provesDeletions)
 	window := b.cfg.Node.Broker.RestoreWindow
 	deleted, now := map[string]kafka.TopicID{}, time.Now()

@@ -6,30 +6,50 @@ import (
 	"fmt"
 	"sync"
 
+	groupcore "kvorum/broker/coordinator/group/core"
 	"kvorum/broker/ledger"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
+	"kvorum/metadatalog/losses"
+	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/replay"
+	"kvorum/protocol/loss"
 )
 
 // incarnations implements replica.Incarnations.
 type incarnations struct{ broker *Broker }
 
 // Lost implements replica.Incarnations.
-func (i incarnations) Lost(p kafka.TopicPartition, loss storage.Loss) {
+func (i incarnations) Lost(p kafka.TopicPartition, found storage.Loss) {
 	b := i.broker
 	switch {
-	case b.renewIncarnation(p.Topic, loss.Running):
-		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", loss.Reason)
-	case !loss.Suspected:
-		b.logger.Warn("a replica has lost records", "partition", p, "reason", loss.Reason)
+	case b.renewIncarnation(p.Topic, found.Running):
+		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", found.Reason)
+	case !found.Suspected:
+		b.logger.Warn("a replica has lost records", "partition", p, "reason", found.Reason)
 	}
-	b.replicas.NoteLoss(p, loss)
+	b.replicas.NoteLoss(p, found)
 }
 
 // Ledger returns the losses that this broker knows and the metadata log lacks.
 func (b *Broker) Ledger() *ledger.Ledger { return b.replicas.Ledger() }
+
+// followLostTails shows the recorded lost tails to the group coordinator. It omits mirrors, which copy the lost records again, and the topics that have opted
+// out of flushing, whose commits have their own evidence.
+func (b *Broker) followLostTails(c *image.Changes) {
+	if table := losses.Table.Resource(); c.Old.Config(table) == c.New.Config(table) {
+		return
+	}
+	tails := groupcore.LostTails{}
+	for _, l := range losses.All(c.New) {
+		t := c.New.Topic(l.TopicID)
+		if l.Cause == loss.LostTail && l.From >= 0 && t != nil && !mirrorstate.IsReadOnly(c.New, t) && b.replicas.TopicConfig(t.Name).FlushMessages == 1 {
+			tails[kafka.TopicPartition{Topic: t.Name, Partition: l.Partition}] = l
+		}
+	}
+	b.groups.SetLostTails(tails)
+}
 
 // renewIncarnation makes the broker register as after an unclean shutdown, and reports whether that needed a new incarnation. topic is the
 // topic that has lost records, or empty if that is unknown.

@@ -37,6 +37,14 @@ type LeaderQuery struct {
 	Current, Wanted kafka.LeaderEpoch
 }
 
+// SetLostTails asynchronously lowers the offsets that follow the given losses. A partition that is loading does so when it has loaded.
+func (g *Groups) SetLostTails(tails core.LostTails) {
+	g.Configure(func(next *core.Config) { next.LostTails = tails })
+	if len(tails) > 0 {
+		g.Send(core.LostTailsChanged{})
+	}
+}
+
 // leaderTimeout limits how long a commit or an OffsetFetch request waits for partition leaders. A working leader responds from memory.
 const leaderTimeout = time.Second
 

@@ -35,7 +35,8 @@ const maxExpiredPerStep = 500
 // Clone implements logcore.State.
 func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done} }
 
-// Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored, LowerOffsets and the events of package core.
+// Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored, LowerOffsets, LostTailsChanged and the events of
+// package core.
 func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	env := Env{
 		NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, UnconfirmedMs: coreEnv.UnconfirmedMs, StaleMetadata: coreEnv.StaleMetadata,
@@ -53,7 +54,7 @@ func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) l
 		if e.Timer.Kind == expiryTimer {
 			return c.expire(env, e.Timer.Of)
 		}
-	case TopicsDeleted, TopicsRestored, GroupEvent, LowerOffsets:
+	case TopicsDeleted, TopicsRestored, GroupEvent, LowerOffsets, LostTailsChanged:
 		out := c.State.Step(env, e)
 		out.Replies = append(out.Replies, logcore.Reply{Token: token})
 		return c.done(out)

@@ -9,6 +9,7 @@ import (
 
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
+	"kvorum/protocol/loss"
 	"kvorum/protocol/owntag"
 )
 
@@ -140,6 +141,33 @@ type Lowering struct {
 	kafka.TopicPartition
 	From *Committed
 	To   kafka.Offset
+}
+
+// LostTails has the lost tails of flushed partitions that the metadata records. A commit in such a partition usually has no evidence, because only the loss of
+// all its replicas can remove its records.
+type LostTails map[kafka.TopicPartition]loss.Loss
+
+// LostTailsChanged is the event that applies Config.LostTails. The offsets are lowered immediately, because an operator can clear the entries.
+type LostTailsChanged struct{}
+
+// lowerToLostTails lowers the offsets without evidence that were committed before their partition continued at an earlier offset.
+func (t *step) lowerToLostTails() {
+	if len(t.env.Config.LostTails) == 0 {
+		return
+	}
+	var lowerings LowerOffsets
+	t.offsets.Scan(func(key string, c *Committed) bool {
+		ref := parseOffsetKey(key)
+		tp := kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}
+		l, lost := t.env.Config.LostTails[tp]
+		if lost && !c.Evidence.exists() && c.Offset > l.From && c.CommitMs <= l.LastMs && (c.TopicID.IsZero() || c.TopicID == l.TopicID) {
+			lowerings = append(lowerings, Lowering{Group: ref.group, TopicPartition: tp, From: c, To: l.From})
+		}
+		return true
+	})
+	if len(lowerings) > 0 {
+		t.lowerOffsets(lowerings)
+	}
 }
 
 // LowerOffsets is the event that stores lowered offsets.

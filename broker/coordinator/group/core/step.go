@@ -35,6 +35,8 @@ type Config struct {
 	TotalMembers int
 	// Topics is the view of the cluster's topics that non-classic groups use.
 	Topics *kind.Topics
+	// LostTails has the recorded losses that evidence cannot reveal.
+	LostTails LostTails
 }
 
 // Defaults holds Apache Kafka's default values.
@@ -149,6 +151,9 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 		t.rolledBack(e.Requests)
 	case logcore.Loaded:
 		t.loaded()
+		t.lowerToLostTails()
+	case LostTailsChanged:
+		t.lowerToLostTails()
 	case Expire:
 		t.expire(e)
 	case TopicsDeleted:
