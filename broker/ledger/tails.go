@@ -43,6 +43,16 @@ func (l *Ledger) RemoveTails(obsolete func(statetable.Partition) bool) {
 	}
 }
 
+// RefuteTail forgets the evidence of a replica whose complete log again ends where it was closed, as after an operator has put its directory back.
+func (l *Ledger) RefuteTail(p statetable.Partition, end kafka.Offset) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if t := l.tails[p]; t.Closed && end == t.Flushed && end >= t.Committed {
+		delete(l.tails, p)
+		l.changed()
+	}
+}
+
 // ReportTail returns a replica's evidence for a log report, or nil. recorded is true if the receiver records the loss that its election causes.
 func (l *Ledger) ReportTail(p statetable.Partition, recorded bool) *loss.Tail {
 	l.mu.Lock()

@@ -36,11 +36,20 @@ func (ps *Partitions) RecordLoss(cause loss.Cause, topic *image.Topic, id kafka.
 
 // LostTail returns the evidence for a log report, and whether the topic has opted out of flushing. See ledger.Ledger.ReportTail.
 func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
+	p.refuteTail()
 	return p.owner.ledger.ReportTail(p.ledgerKey(), recorded), p.Log().Config().FlushMessages != 1
+}
+
+// refuteTail shows the end of the log to the ledger, unless the log is incomplete.
+func (p *Partition) refuteTail() {
+	if _, incomplete := p.Log().Gap(); !incomplete {
+		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().LogEnd())
+	}
 }
 
 // observeTail shows a state of the partition to the ledger.
 func (p *Partition) observeTail(state *image.Partition) {
+	p.refuteTail()
 	ps := p.owner
 	_, incomplete := p.Log().Gap()
 	ps.ledger.Observe(ps.self, state, p.lossFrom(loss.LostTail, p.Log().LogEnd()), incomplete)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -116,6 +117,53 @@ func TestLostLogStaysOfflineUntilAcceptedAndFailsHealthUntilCleared(t *testing.T
 	done(t, "cluster", "losses", "clear", "--all", "--yes", "-b", broker)
 	c.restart()
 	c.await()
+}
+
+func TestAcceptedLossLowersTheOffsetsOfGroups(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t)
+	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
+	c.produce("orders", 10)
+	consume := func(group, count string) string {
+		return done(t, "topic", "consume", "orders", "-g", group, "-n", count, "-f", "%o", "-b", c.Bootstrap)
+	}
+	consume("early", "10")
+	consume("late", "10")
+	c.restart("orders-0")
+	c.await("orders-0 unaccepted-tail 0 to at least 9")
+	done(t, "cluster", "losses", "accept", "orders", "--yes", "-b", c.Bootstrap)
+	c.produce("orders", 12)
+	early := consume("early", "2")
+	c.restart() // The entry must not lower a later commit.
+	c.await("orders-0 lost-tail 0 to at least 9")
+	early += consume("early", "1")
+	done(t, "cluster", "losses", "clear", "orders", "--yes", "-b", c.Bootstrap)
+	if late := consume("late", "1"); early != "012" || late != "0" {
+		t.Errorf("the groups have consumed the offsets %s and %s", early, late)
+	}
+	if r := kvorum(t, "cluster", "losses", "list", "ordrs", "-b", c.Bootstrap); r.code != exit.Failure {
+		t.Errorf("listing an unknown topic: %+v", r)
+	}
+}
+
+func TestDirectoryThatIsPutBackEndsTheLoss(t *testing.T) {
+	t.Parallel()
+	c := startLossCluster(t)
+	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
+	c.produce("orders", 10)
+	partition, away := filepath.Join(c.dir, "orders-0"), filepath.Join(t.TempDir(), "orders-0")
+	c.Stop(1)
+	if err := errors.Join(os.Rename(partition, away), c.Start(t.Context(), 1)); err != nil {
+		t.Fatal(err)
+	}
+	c.await("orders-0 unaccepted-tail 0 to at least 9")
+	c.Stop(1)
+	if err := errors.Join(os.RemoveAll(partition), os.Rename(away, partition), c.Start(t.Context(), 1)); err != nil {
+		t.Fatal(err)
+	}
+	if c.await(); c.produce("orders", 1) != 10 {
+		t.Error("the partition does not continue after its records")
+	}
 }
 
 // loseSegmentAndManifest gives a new topic one segment per record, and restarts the node without the segment at offset 2 and the manifest.

@@ -161,6 +161,8 @@ type Tail struct {
 	Committed kafka.Offset `json:"committed"`
 	// Flushed is an offset up to which the log was flushed, or kafka.NoOffset if the checkpoints are lost too.
 	Flushed kafka.Offset `json:"flushed"`
+	// Closed is true if the log was shut down cleanly, and so ended at Flushed. Log reports omit it.
+	Closed bool `json:"closed,omitempty"`
 }
 
 // UnknownTail is the evidence of a replica that has lost its log together with its checkpoints.
@@ -168,7 +170,7 @@ var UnknownTail = Tail{Flushed: kafka.NoOffset}
 
 // Merge returns the evidence of two successive losses of one replica.
 func (t Tail) Merge(other Tail) Tail {
-	merged := Tail{max(t.Committed, other.Committed), max(t.Flushed, other.Flushed)}
+	merged := Tail{max(t.Committed, other.Committed), max(t.Flushed, other.Flushed), t.Closed && other.Closed}
 	if t.Flushed == kafka.NoOffset || other.Flushed == kafka.NoOffset {
 		merged.Flushed = kafka.NoOffset
 	}

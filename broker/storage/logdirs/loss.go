@@ -52,7 +52,7 @@ func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
 	if clean && high == 0 && recovery == 0 {
 		return nil
 	}
-	return &loss.Tail{Committed: max(high, 0), Flushed: recovery}
+	return &loss.Tail{Committed: max(high, 0), Flushed: recovery, Closed: clean && recovery > 0} // A lost checkpoint also gives 0.
 }
 
 // AssumeNoLostWrites declares that the directories have everything that the previous process wrote, so that recovery can tell corruption from torn writes. It

@@ -12,6 +12,7 @@ import (
 	"kvorum/admin"
 	"kvorum/admin/connection"
 	"kvorum/admin/losses"
+	admintopics "kvorum/admin/topics"
 	"kvorum/cmd/kvorum/internal/cli"
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
@@ -41,6 +42,12 @@ func lossesListCommand(flags *connect.BrokerFlags) *cobra.Command {
 				all, err := losses.List(ctx, c)
 				if all = lossesOf(all, topics); err != nil && len(all) == 0 {
 					return err
+				}
+				for _, topic := range topics { // A loss outlives its topic, so only a name without one has to exist.
+					if len(lossesOf(all, []string{topic})) == 0 {
+						_, unknown := admintopics.Metadata(ctx, c, topic)
+						err = errors.Join(err, unknown)
+					}
 				}
 				return errors.Join(out.PrintOr(cmd, "No losses found.", all, lossRows(all)), err)
 			})
@@ -104,7 +111,11 @@ func (f *lossChange) run(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 		return incomplete
 	}
 	for _, topic := range topics {
-		if len(lossesOf(selected, []string{topic})) == 0 {
+		switch {
+		case len(lossesOf(selected, []string{topic})) > 0:
+		case !f.unaccepted && len(lossesOf(all, []string{topic})) > 0:
+			return fmt.Errorf("the loss of topic %s keeps its partition offline, no changes made: run `kvorum cluster losses accept` first", topic)
+		default:
 			return errors.Join(fmt.Errorf("topic %s has no loss that can be %s, no changes made: see `kvorum cluster losses list`", topic, f.done), incomplete)
 		}
 	}
