@@ -56,7 +56,8 @@ func verifyCommand() *cobra.Command {
 			}
 			if len(v.Findings) > 0 {
 				return exit.UnhealthyError(fmt.Sprintf("%s in %s: at startup, a broker truncates a corrupt log tail and rebuilds missing indexes; "+
-					"for other corruption, start the broker and run `kvorum cluster scrub`, so that the broker repairs the files from the other copies",
+					"for other corruption, start the broker, follow the advice of `kvorum cluster health`, and run `kvorum cluster scrub`, so that the broker "+
+					"repairs the files from the other copies",
 					problems, args[0]))
 			}
 			return nil
