@@ -23,7 +23,8 @@
 //   - Replica placement: [kvorum/admin/reassign] and [kvorum/admin/balancing].
 //   - Mirroring: [kvorum/admin/mirrors], [kvorum/admin/mirrors/cutover] and [kvorum/admin/mirrors/verify].
 //   - Storage: [kvorum/admin/storage], [kvorum/admin/scrub], [kvorum/admin/setaside] and [kvorum/admin/remoteverify].
-//   - Backup, recovery and migration: [kvorum/admin/metadata], [kvorum/admin/restore], [kvorum/admin/retentionholds], [kvorum/admin/losses] and [kvorum/admin/migrate].
+//   - Backup, recovery and migration: [kvorum/admin/metadata], [kvorum/admin/restore], [kvorum/admin/retentionholds], [kvorum/admin/losses] and
+//     [kvorum/admin/migrate].
 //
 // To authenticate to Amazon MSK with AWS IAM, also import [kvorum/security/mskiam], which links the AWS SDK.
 //

@@ -19,7 +19,7 @@ func TestLogsFollowOnlyTheirOwnHistory(t *testing.T) {
 	founded, empty := historyid.History{ID: kafka.UUID{1}, Since: 10}, historyid.History{ID: kafka.UUID{2}, Since: 10}
 	recovered := founded.Successor(kafka.UUID{3}, 1000, nil)
 	mem := pebblevfs.NewCrashableMem()
-	if err := errors.Join(mem.MkdirAll("/a", 0o755), vfs.SyncDir(mem, "/")); err != nil {
+	if err := errors.Join(mem.MkdirAll("/a/orders-0", 0o755), vfs.SyncDir(mem, "/a"), vfs.SyncDir(mem, "/")); err != nil {
 		t.Fatal(err)
 	}
 	for _, step := range []struct {

@@ -51,7 +51,8 @@ func (d *Deletions) store(s deletion.State) error {
 }
 
 // A tiered log never derives its log start offset from its first segment, because that would hide its remote records. The manifest marks it as tiered, in case
-// the config is out of date. The mark and the offset are durable before the first segment moves past the log start offset, and before leader epochs are removed.
+// the config is out of date. The mark and the offset are durable before the first segment moves past the log start offset, and before leader epochs are
+// removed.
 
 // markTiered calls commitTiered unless the log has the mark. Log.appending must be held.
 func (d *Deletions) markTiered() error {

@@ -235,7 +235,8 @@ func (l *Log) writeRest() error {
 	if l.RecoveryPoint() > 0 { // Recovery would not rebuild the epochs below the recovery point if a power loss emptied the file.
 		return l.epochs.write(w.epochs)
 	}
-	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), checkpoint.Revision(l.dir.manifest.File, checkpoint.EpochsFile)+1))
+	revision := checkpoint.Revision(l.dir.manifest.File, checkpoint.EpochsFile) + 1
+	return logfile.Write(l.dir.FS, l.dir.At(checkpoint.EpochsFile), checkpoint.Seal(w.epochs.Append(nil), revision))
 }
 
 // errRemoved is the reason why a removed log is offline.

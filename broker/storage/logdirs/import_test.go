@@ -46,11 +46,14 @@ func (x *ledger) asLastRelease() {
 	name = binary.BigEndian.AppendUint32(name, crc32.Checksum(name, table))
 	x.remove(sidecar.Manifest.Name, sidecar.Journal.Name, journal.OwnMarks[0], journal.OwnMarks[1])
 	for path, content := range map[string]string{
-		ledgerDir + "/00000000000000000005.manifest.deleted":                                           checksums,
-		ledgerDir + "/00000000000000000000.segments.deleted":                                           fmt.Sprintf("%scrc %08x\n", list, crc32.Checksum([]byte(list), table)),
+		ledgerDir + "/00000000000000000005.manifest.deleted": checksums,
+
+		ledgerDir + "/00000000000000000000.segments.deleted": fmt.Sprintf("%scrc %08x\n", list, crc32.Checksum([]byte(list), table)),
+
 		ledgerDir + "/" + logfile.Name(state.Start, "."+hex.EncodeToString(name)+".deletions.deleted"): "",
-		ledgerDir + "/kvorum-mirrored":                                                                 "",
-		"/a/kvorum-partitions":                                                                         "start 5\nadd t-0 " + topicA.String() + " 0\nadd gone-0 " + topicA.String() + " 0\nadd torn-0 qg",
+		ledgerDir + "/kvorum-mirrored": "",
+
+		"/a/kvorum-partitions": "start 5\nadd t-0 " + topicA.String() + " 0\nadd gone-0 " + topicA.String() + " 0\nadd torn-0 qg",
 	} {
 		mustSucceed(x.t, vfs.Replace(x.mem, path, []byte(content)))
 	}

@@ -119,7 +119,8 @@ func (v *verifier) stillTrue(condition func(*manifest.Manifest) bool) bool {
 	return err != nil || condition(again.manifest)
 }
 
-// checkGap reports a gap between two offsets that the manifest does not explain. A power loss can shorten a rolled segment, and recovery then ends the log there.
+// checkGap reports a gap between two offsets that the manifest does not explain. A power loss can shorten a rolled segment, and recovery then ends the log
+// there.
 func (v *verifier) checkGap(name string, position int64, from, to kafka.Offset) {
 	if to > from && v.stillTrue(func(m *manifest.Manifest) bool {
 		origin, _ := m.Origin()
