@@ -12,7 +12,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/losses"
-	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/replay"
 	"kvorum/protocol/loss"
 )
@@ -35,8 +34,8 @@ func (i incarnations) Lost(p kafka.TopicPartition, found storage.Loss) {
 // Ledger returns the losses that this broker knows and the metadata log lacks.
 func (b *Broker) Ledger() *ledger.Ledger { return b.replicas.Ledger() }
 
-// followLostTails shows the recorded lost tails to the group coordinator. It omits mirrors, which copy the lost records again, and the topics that have opted
-// out of flushing, whose commits have their own evidence.
+// followLostTails shows the recorded lost tails to the group coordinator. It omits the topics that have opted out of flushing, whose commits have
+// their own evidence.
 func (b *Broker) followLostTails(c *image.Changes) {
 	if table := losses.Table.Resource(); c.Old.Config(table) == c.New.Config(table) {
 		return
@@ -44,7 +43,7 @@ func (b *Broker) followLostTails(c *image.Changes) {
 	tails := groupcore.LostTails{}
 	for _, l := range losses.All(c.New) {
 		t := c.New.Topic(l.TopicID)
-		if l.Cause == loss.LostTail && l.From >= 0 && t != nil && !mirrorstate.IsReadOnly(c.New, t) && b.replicas.TopicConfig(t.Name).FlushMessages == 1 {
+		if l.Cause == loss.LostTail && l.From >= 0 && t != nil && b.replicas.TopicConfig(t.Name).FlushMessages == 1 {
 			tails[kafka.TopicPartition{Topic: t.Name, Partition: l.Partition}] = l
 		}
 	}

@@ -43,11 +43,11 @@ func (l *Ledger) RemoveTails(obsolete func(statetable.Partition) bool) {
 	}
 }
 
-// RefuteTail forgets the evidence of a replica whose complete log again ends where it was closed, as after an operator has put its directory back.
-func (l *Ledger) RefuteTail(p statetable.Partition, end kafka.Offset) {
+// RefuteTail forgets the evidence of a replica whose directory an operator has put back: the log has the same manifest and the same end again.
+func (l *Ledger) RefuteTail(p statetable.Partition, manifest loss.ManifestID, end kafka.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t := l.tails[p]; t.Closed && end == t.Flushed && end >= t.Committed {
+	if t := l.tails[p]; manifest != 0 && manifest == t.Manifest && end == t.Flushed && end >= t.Committed {
 		delete(l.tails, p)
 		l.changed()
 	}
@@ -91,6 +91,7 @@ func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected lo
 		} else if incomplete {
 			return
 		}
+		elected.LeaderEpoch = state.LeaderEpoch - 1
 		l.merge(elected)
 	}
 }

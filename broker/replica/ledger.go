@@ -43,7 +43,7 @@ func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
 // refuteTail shows the end of the log to the ledger, unless the log is incomplete.
 func (p *Partition) refuteTail() {
 	if _, incomplete := p.Log().Gap(); !incomplete {
-		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().LogEnd())
+		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().ManifestID(), p.Log().LogEnd())
 	}
 }
 

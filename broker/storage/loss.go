@@ -73,3 +73,6 @@ func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	epochs := slices.DeleteFunc(l.epochs.Recent(), func(e kafka.EpochStart) bool { return e.Start >= gap })
 	return kafka.EpochOffset{Epoch: l.epochs.At(gap - 1), Offset: gap}, epochs
 }
+
+// ManifestID identifies this replica's log, and any copy of its directory. A rebuilt manifest has another ID.
+func (l *Log) ManifestID() loss.ManifestID { return loss.ManifestID(l.dir.manifest.Last().ID) }

@@ -19,7 +19,7 @@ import (
 	"kvorum/cmd/kvorum/internal/exit"
 )
 
-// lossCluster is one node whose files a test can remove.
+// lossCluster is one node whose files a test can remove. It flushes, as a real node does by default.
 type lossCluster struct {
 	*kvorumtest.Cluster
 	t   *testing.T
@@ -28,7 +28,8 @@ type lossCluster struct {
 
 func startLossCluster(t *testing.T, options ...kvorumtest.Option) *lossCluster {
 	dir := t.TempDir()
-	return &lossCluster{kvorumtest.StartCluster(t, 1, append(options, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)))...), t, dir}
+	options = append(options, kvorumtest.Property("log.dirs", filepath.ToSlash(dir)), kvorumtest.Property("kvorum.log.flush.before.ack", "true"))
+	return &lossCluster{kvorumtest.StartCluster(t, 1, options...), t, dir}
 }
 
 // produce writes records to partition 0, and returns the offset of the last one.
@@ -148,20 +149,30 @@ func TestAcceptedLossLowersTheOffsetsOfGroups(t *testing.T) {
 
 func TestDirectoryThatIsPutBackEndsTheLoss(t *testing.T) {
 	t.Parallel()
-	c := startLossCluster(t)
-	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
-	c.produce("orders", 10)
-	partition, away := filepath.Join(c.dir, "orders-0"), filepath.Join(t.TempDir(), "orders-0")
-	c.Stop(1)
-	if err := errors.Join(os.Rename(partition, away), c.Start(t.Context(), 1)); err != nil {
+	c, away := startLossCluster(t), t.TempDir()
+	topics := []string{"intact", "partial"}
+	move := func(from, to string) {
+		c.Stop(1)
+		for _, topic := range topics {
+			if err := errors.Join(os.RemoveAll(filepath.Join(to, topic+"-0")), os.Rename(filepath.Join(from, topic+"-0"), filepath.Join(to, topic+"-0"))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Start(t.Context(), 1); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, topic := range topics {
+		done(t, "topic", "create", topic, "--partitions", "1", "-b", c.Bootstrap)
+		c.produce(topic, 10)
+	}
+	move(c.dir, away)
+	c.await("intact-0 unaccepted-tail 0 to at least 9", "partial-0 unaccepted-tail 0 to at least 9")
+	if err := os.Remove(filepath.Join(away, "partial-0", "kvorum-manifest")); err != nil { // Nothing then tells which segments the copy must have.
 		t.Fatal(err)
 	}
-	c.await("orders-0 unaccepted-tail 0 to at least 9")
-	c.Stop(1)
-	if err := errors.Join(os.RemoveAll(partition), os.Rename(away, partition), c.Start(t.Context(), 1)); err != nil {
-		t.Fatal(err)
-	}
-	if c.await(); c.produce("orders", 1) != 10 {
+	move(away, c.dir)
+	if c.await("partial-0 unaccepted-tail 10 and later"); c.produce("intact", 1) != 10 {
 		t.Error("the partition does not continue after its records")
 	}
 }

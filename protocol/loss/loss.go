@@ -101,7 +101,7 @@ type Loss struct {
 	LastMs  int64 `json:"last_ms"`
 	// Accepted is set in an unaccepted entry between the operator's request and the election.
 	Accepted bool `json:"accepted,omitempty"`
-	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader.
+	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader. In a lost tail, it is the last epoch before the latest election.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
 	// Overtaken is true if an unaccepted entry no longer keeps its partition offline, because the topic was deleted or a controller that does not know the
 	// table has elected a leader. The loss then counts as one with the cause Cause.AfterElection. The field is derived from the metadata, and is not stored.
@@ -111,7 +111,7 @@ type Loss struct {
 // As returns the same records as a loss with another cause.
 func (l Loss) As(cause Cause) Loss {
 	l.Cause = cause
-	return Loss{Key: l.Key, Topic: l.Topic, From: l.From, To: l.To, FirstMs: l.FirstMs, LastMs: l.LastMs}
+	return Loss{Key: l.Key, Topic: l.Topic, From: l.From, To: l.To, FirstMs: l.FirstMs, LastMs: l.LastMs, LeaderEpoch: l.LeaderEpoch}
 }
 
 // OfRecords returns a loss of a partition's records. An end that is not after from counts as unknown.
@@ -131,6 +131,7 @@ func OfAuditEvents(node kafka.NodeID, nowMs int64) Loss {
 func (l Loss) Merge(other Loss) Loss {
 	l.From, l.To = min(l.From, other.From), max(l.To, other.To)
 	l.FirstMs, l.LastMs = min(l.FirstMs, other.FirstMs), max(l.LastMs, other.LastMs)
+	l.LeaderEpoch = max(l.LeaderEpoch, other.LeaderEpoch)
 	return l
 }
 
@@ -161,16 +162,20 @@ type Tail struct {
 	Committed kafka.Offset `json:"committed"`
 	// Flushed is an offset up to which the log was flushed, or kafka.NoOffset if the checkpoints are lost too.
 	Flushed kafka.Offset `json:"flushed"`
-	// Closed is true if the log was shut down cleanly, and so ended at Flushed. Log reports omit it.
-	Closed bool `json:"closed,omitempty"`
+	// Manifest is the ID of the log's manifest if its directory went missing after a clean shutdown, at which the log ended at Flushed. Otherwise it is 0. Log
+	// reports omit it.
+	Manifest ManifestID `json:"manifest,omitempty"`
 }
+
+// ManifestID identifies the manifest of one replica's log.
+type ManifestID uint64
 
 // UnknownTail is the evidence of a replica that has lost its log together with its checkpoints.
 var UnknownTail = Tail{Flushed: kafka.NoOffset}
 
 // Merge returns the evidence of two successive losses of one replica.
 func (t Tail) Merge(other Tail) Tail {
-	merged := Tail{max(t.Committed, other.Committed), max(t.Flushed, other.Flushed), t.Closed && other.Closed}
+	merged := Tail{Committed: max(t.Committed, other.Committed), Flushed: max(t.Flushed, other.Flushed)}
 	if t.Flushed == kafka.NoOffset || other.Flushed == kafka.NoOffset {
 		merged.Flushed = kafka.NoOffset
 	}

@@ -132,6 +132,7 @@ func (p *partitionPass) recordElection(ref partitionRef, c *partitionChange) {
 	tailRecorded := s.lostTail
 	for _, cause := range withheldCauses {
 		l, lost := p.lossOf(ref, s, cause)
+		l.LeaderEpoch = c.old.LeaderEpoch
 		old, found := losses.Get(p.img, l.Key)
 		// Without a report of the leader, the last comparison is the best evidence.
 		unrefuted := found && !old.Overtaken && c.lossy && !s.compared

@@ -37,7 +37,7 @@ type LeaderQuery struct {
 	Current, Wanted kafka.LeaderEpoch
 }
 
-// SetLostTails asynchronously lowers the offsets that follow the given losses. A partition that is loading does so when it has loaded.
+// SetLostTails asynchronously gives evidence to the offsets that follow the given losses. A partition that is loading does so when it has loaded.
 func (g *Groups) SetLostTails(tails core.LostTails) {
 	g.Configure(func(next *core.Config) { next.LostTails = tails })
 	if len(tails) > 0 {

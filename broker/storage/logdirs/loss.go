@@ -39,6 +39,11 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 			delete(dir.absent, p)
 		}
 	}
+	for p, tail := range dir.absent {
+		if dir.clean && recovery[p] > 0 { // A lost checkpoint also gives 0.
+			tail.Manifest = loss.ManifestID(dir.journal.Expectation(p.String()).ID)
+		}
+	}
 	if dir.clean { // Every log was flushed, and another program may have replaced logs since the topic IDs were recorded.
 		names = nil
 	}
@@ -52,7 +57,7 @@ func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
 	if clean && high == 0 && recovery == 0 {
 		return nil
 	}
-	return &loss.Tail{Committed: max(high, 0), Flushed: recovery, Closed: clean && recovery > 0} // A lost checkpoint also gives 0.
+	return &loss.Tail{Committed: max(high, 0), Flushed: recovery}
 }
 
 // AssumeNoLostWrites declares that the directories have everything that the previous process wrote, so that recovery can tell corruption from torn writes. It

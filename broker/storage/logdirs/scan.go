@@ -57,12 +57,13 @@ func (d *Dirs) scan(dir *directory) error {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
-	if dir.dropStaleExpectations(names); j.Foreign {
+	if j.Foreign {
 		if err := d.markForeign(dir, names); err != nil {
 			return fmt.Errorf("prepare the import of the logs in %s: %w", dir.Path, err)
 		}
 	}
 	d.openInventory(dir, names, recovery, high)
+	dir.dropStaleExpectations(names)
 	dir.recallCorruptWAL(names)
 	d.Cleaner.load(dir, cleaned)
 	d.Retained.loadPurged(dir)

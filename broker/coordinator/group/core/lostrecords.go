@@ -147,27 +147,63 @@ type Lowering struct {
 // all its replicas can remove its records.
 type LostTails map[kafka.TopicPartition]loss.Loss
 
-// LostTailsChanged is the event that applies Config.LostTails. The offsets are lowered immediately, because an operator can clear the entries.
+// LostTailsChanged is the event that applies Config.LostTails.
 type LostTailsChanged struct{}
 
-// lowerToLostTails lowers the offsets without evidence that were committed before their partition continued at an earlier offset.
-func (t *step) lowerToLostTails() {
-	if len(t.env.Config.LostTails) == 0 {
-		return
+// lostTailsRetryMs is the interval at which offsets in open transactions are examined again.
+const lostTailsRetryMs = 100
+
+func (t *step) scheduleLostTails(afterMs int64) {
+	if len(t.env.Config.LostTails) > 0 {
+		t.out.Timers = append(t.out.Timers, logcore.TimerChange{Timer: logcore.Timer{Kind: lostTailsTimer}, AtMs: max(t.env.NowMs+afterMs, 1)})
 	}
-	var lowerings LowerOffsets
+}
+
+// evidence returns the evidence that a recorded loss gives an offset which has none and was committed before the partition continued.
+func (all LostTails) evidence(key string, c *Committed) Evidence {
+	ref := parseOffsetKey(key)
+	l, lost := all[kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}]
+	if !lost || c.Evidence.exists() || c.ExpireMs != -1 || c.Offset <= l.From || c.CommitMs > l.LastMs || !c.TopicID.IsZero() && c.TopicID != l.TopicID {
+		return Evidence{}
+	}
+	return Evidence{Offset: c.Offset, Epoch: l.LeaderEpoch}
+}
+
+// applyLostTails stores the evidence with the offsets, because an operator can clear a loss before its groups return. It waits for open transactions, whose
+// offsets a new record would override.
+func (t *step) applyLostTails() {
+	tails, keys, waits := t.env.Config.LostTails, []string{}, false
 	t.offsets.Scan(func(key string, c *Committed) bool {
-		ref := parseOffsetKey(key)
-		tp := kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}
-		l, lost := t.env.Config.LostTails[tp]
-		if lost && !c.Evidence.exists() && c.Offset > l.From && c.CommitMs <= l.LastMs && (c.TopicID.IsZero() || c.TopicID == l.TopicID) {
-			lowerings = append(lowerings, Lowering{Group: ref.group, TopicPartition: tp, From: c, To: l.From})
+		switch {
+		case !tails.evidence(key, c).exists():
+		case t.isPending(key):
+			waits = true
+		default:
+			keys = append(keys, key)
 		}
 		return true
 	})
-	if len(lowerings) > 0 {
-		t.lowerOffsets(lowerings)
+	t.pending.Scan(func(key string, c *Committed) bool {
+		waits = waits || tails.evidence(key[producerKeySize:], c).exists()
+		return !waits
+	})
+	t.out.Splittable = true
+	for _, key := range keys {
+		old, _ := t.offsets.Get(key)
+		c := *old
+		c.Evidence = tails.evidence(key, old)
+		t.replaceOffset([]byte(key), c)
 	}
+	if waits {
+		t.scheduleLostTails(lostTailsRetryMs)
+	}
+}
+
+// replaceOffset writes a changed copy of a committed offset.
+func (t *step) replaceOffset(key []byte, c Committed) {
+	c.At = t.end
+	t.offsets.Set(string(key), &c)
+	t.write(logcore.Record{Key: key, Value: c.value()})
 }
 
 // LowerOffsets is the event that stores lowered offsets.
@@ -186,9 +222,7 @@ func (t *step) lowerOffsets(lowerings LowerOffsets) {
 		lowered := *old // The evidence stays, to recognize a consumer that commits the lost offset again.
 		lowered.Offset = l.To
 		lowered.LeaderEpoch = kafka.NoEpoch
-		lowered.At = t.end
-		t.offsets.Set(string(key), &lowered)
-		t.write(logcore.Record{Key: key, Value: lowered.value()})
+		t.replaceOffset(key, lowered)
 		t.out.Tasks = append(t.out.Tasks, l)
 	}
 }

@@ -1,10 +1,13 @@
 package core
 
 import (
+	"math"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
 )
 
@@ -102,5 +105,31 @@ func TestLoweringNeverOverridesALaterCommit(t *testing.T) {
 		if got := fetch(w.replayed()).Offset; got != want || (len(out.Tasks) == 1) != (want == 100) {
 			t.Errorf("got offset %d and %d lowerings to log, want offset %d", got, len(out.Tasks), want)
 		}
+	}
+}
+
+func TestRecordedLossGivesEvidenceAfterLoadingAndAfterATransaction(t *testing.T) {
+	w, config := newHarness(t), Defaults
+	commit, pending := kmsg.NewPtrOffsetCommitRequest(), kmsg.NewPtrTxnOffsetCommitRequest()
+	commit.Version, commit.Group = 9, "g"
+	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "events", Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 200}}}}
+	pending.Version, pending.Group, pending.ProducerID = 3, "g", 7
+	pending.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "events", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 220}}}}
+	w.step(Request{Token: 1, Body: commit})
+	w.step(Request{Token: 1, Body: pending})
+	config.LostTails = LostTails{evidencePartition: {From: 100, LastMs: math.MaxInt64, LeaderEpoch: 4}}
+	env, timer := Env{Config: &config, NowMs: 1}, logcore.Timer{Kind: lostTailsTimer}
+	waits := func(out Effects) bool {
+		return len(out.Records) == 0 && slices.ContainsFunc(out.Timers, func(c logcore.TimerChange) bool { return c.Timer == timer })
+	}
+	if s := w.replayed(); !waits(s.Step(env, logcore.Loaded{})) || !waits(s.Step(env, logcore.Fired{Timer: timer})) {
+		t.Error("loading or an open transaction does not defer the evidence")
+	}
+	w.endTransaction(7, true)
+	s := w.replayed()
+	out := s.Step(env, logcore.Fired{Timer: timer})
+	c, _ := s.offsets.Get(string(offsetRef{"g", "events", 0}.key()))
+	if len(out.Records) != 1 || len(out.Timers) != 0 || c.Evidence != (Evidence{Offset: 220, Epoch: 4}) {
+		t.Errorf("got %d records, the timers %v and the offset %+v", len(out.Records), out.Timers, c)
 	}
 }

@@ -108,10 +108,11 @@ type GroupEvent struct {
 
 // The timers of a classic group. Timer.Of is the group ID. For a SessionTimer, Timer.Part is the member ID.
 const (
-	SessionTimer logcore.TimerKind = iota // resetSession timeout of a member or a pending member ID
-	JoinTimer                             // end of the join phase
-	SyncTimer                             // deadline for SyncGroup requests
-	expiryTimer                           // used by Core; Timer.Of is the group at which expiration resumes
+	SessionTimer   logcore.TimerKind = iota // resetSession timeout of a member or a pending member ID
+	JoinTimer                               // end of the join phase
+	SyncTimer                               // deadline for SyncGroup requests
+	lostTailsTimer                          // next attempt to apply Config.LostTails
+	expiryTimer                             // used by Core; Timer.Of is the group at which expiration resumes
 )
 
 // Effects holds the actions that the caller must perform after a Step.
@@ -137,7 +138,7 @@ type step struct {
 }
 
 // Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, logcore.Fired,
-// LowerOffsets, logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
+// LowerOffsets, LostTailsChanged, logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
 func (s *State) Step(env Env, e logcore.Event) Effects {
 	if r, ok := e.(Request); ok {
 		return s.stepRequest(env, r)
@@ -146,14 +147,18 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 	t := step{s, env, &out}
 	switch e := e.(type) {
 	case logcore.Fired:
-		t.fired(e.Timer)
+		if e.Timer.Kind == lostTailsTimer {
+			t.applyLostTails()
+		} else {
+			t.fired(e.Timer)
+		}
 	case logcore.RolledBack:
 		t.rolledBack(e.Requests)
 	case logcore.Loaded:
 		t.loaded()
-		t.lowerToLostTails()
+		t.scheduleLostTails(0) // Loading must not write records.
 	case LostTailsChanged:
-		t.lowerToLostTails()
+		t.scheduleLostTails(0)
 	case Expire:
 		t.expire(e)
 	case TopicsDeleted:
