@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
@@ -59,6 +60,7 @@ func TestRecordsSurviveAPowerLossOfAllAndTheLossOfOneMachine(t *testing.T) {
 	}
 	o.Start(o.ctx)
 	o.produce(cluster.Topic, 1000)
+	time.Sleep(1500 * time.Millisecond) // The brokers fsync their journals, and can then tell whether a log was replaced.
 	o.produce(cluster.Topic, 1000)
 	cluster.Kill(o.Nodes...)
 	for i, n := range o.Nodes[:2] {

@@ -41,7 +41,7 @@ type FS struct {
 // directories. Changes that an earlier process left unsynced remain unsynced.
 func New(dir string) (*FS, error) {
 	s := &FS{FS: pebblevfs.Default, dir: dir, inodes: map[uint64]*inode{}}
-	for _, sub := range []string{inodesDir, savedDir} {
+	for _, sub := range []string{inodesDir, savedDir, changeTimesDir} {
 		if err := os.MkdirAll(filepath.Join(dir, sub), 0o755); err != nil {
 			return nil, err
 		}
@@ -78,6 +78,7 @@ func New(dir string) (*FS, error) {
 const (
 	inodesDir, savedDir   = "inodes", "saved"
 	namesName, lossesName = "names", "losses"
+	changeTimesDir        = "change-times"
 )
 
 // SyncJournalOnly makes an fsync update the journal without waiting for the real disk. Lose undoes the same changes either way, because it consults only the

@@ -163,7 +163,7 @@ func (n *inode) release() error {
 	err := n.notes.Close()
 	n.notes = nil
 	if n.clean() {
-		err = errors.Join(err, os.RemoveAll(n.dir))
+		err = errors.Join(err, removeInode(n.dir))
 	}
 	return err
 }

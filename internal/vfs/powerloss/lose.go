@@ -40,12 +40,17 @@ func Lose(dir string, random *rand.Rand) (Lost, error) {
 	if err := loseNames(dir, random, &lost); err != nil {
 		return lost, fmt.Errorf("undo directory changes in %s: %w", dir, err)
 	}
+	for _, d := range held {
+		if err := removeInode(d); err != nil {
+			return lost, err
+		}
+	}
 	losses, err := lossesSoFar(dir)
 	if err != nil {
 		return lost, err
 	}
 	return lost, errors.Join(os.WriteFile(filepath.Join(dir, lossesName), []byte(strconv.Itoa(losses+1)), 0o644),
-		os.RemoveAll(filepath.Join(dir, inodesDir)), os.RemoveAll(filepath.Join(dir, savedDir)), os.RemoveAll(filepath.Join(dir, namesName)))
+		os.RemoveAll(filepath.Join(dir, savedDir)), os.RemoveAll(filepath.Join(dir, namesName)))
 }
 
 // lossesSoFar returns how many times Lose has been called on dir.
