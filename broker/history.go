@@ -22,7 +22,7 @@ type historyGuard struct {
 // history passes, because the controllers of Apache Kafka and of release 0.10.0 have none.
 func (g *historyGuard) admit(c *image.Changes, im *image.Image) error {
 	end := im.At().Offset + 1
-	// The end only has to tell these logs from those of a new quorum, so it needs few writes.
+	// The end only has to tell these logs from a new quorum's logs, so it needs few writes.
 	current := !g.recorded.History.ID.IsZero() && end <= g.recorded.End+g.recorded.End/8
 	if g.refusal != nil || current && !historyid.Changed(c) {
 		return g.refusal

@@ -6,7 +6,7 @@ import (
 	"kvorum/internal/problem"
 )
 
-// lackingRedundancy lists the conditions of partitions that lack replicas, and those of a node that still counts as in sync or as a voter, but could not
+// lackingRedundancy lists the conditions of partitions that lack replicas, and of a node that still counts as in sync or as a voter, but could not
 // take over from another node.
 var lackingRedundancy = []problem.Kind{
 	problem.Offline, problem.AwaitingReplicas, problem.UnderMinISR, problem.AtMinISR, problem.UnderReplicated,

@@ -15,7 +15,7 @@ import (
 // derivedFiles records, verifies and rebuilds the files that can be derived from the batches or from memory, such as the indexes.
 type derivedFiles struct {
 	log *Log
-	// inherited is true if Open has imported files that had no checksums, such as those of Apache Kafka.
+	// inherited is true if Open has imported files that had no checksums, such as Apache Kafka's files.
 	inherited bool
 	// saved is the list of segments that the manifest fully describes, or nil. Log.appending guards it.
 	saved *[]*segment

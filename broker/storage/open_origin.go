@@ -109,7 +109,7 @@ func (l *loader) adoptDeletions() error {
 	return nil
 }
 
-// adoptGaps decides on the gaps of a log that has been loaded. Those of an imported log are legal. A log that has lost its manifest verifies itself if it has
+// adoptGaps decides on the gaps of a log that has been loaded. An imported log's gaps are legal. A log that has lost its manifest verifies itself if it has
 // no gap. Otherwise nothing tells compaction from a loss, so the log is incomplete until it is fetched again or elected.
 func (l *loader) adoptGaps() error {
 	defer l.gaps.known.Store(true)

@@ -109,7 +109,7 @@ func (t *Tasks) Observe(series map[string]float64) {
 }
 
 // Incomplete returns the names of the tasks that should have completed in a run of the given length, but never did. For each task, the length is
-// reduced by the share of scrapes that could not report the task, for example those of broker-only nodes. Without any scrape, no task is excused.
+// reduced by the share of scrapes that could not report the task, such as scrapes of broker-only nodes. Without any scrape, no task is excused.
 func (t *Tasks) Incomplete(f Features, elapsed time.Duration) (names []string) {
 	for _, k := range tasks {
 		observed := elapsed

@@ -68,7 +68,7 @@ type File struct {
 
 	mu      sync.Mutex
 	entries map[string]string
-	// unsaved lists the keys that have changed, in the order of their first change. urgent has the same keys, and is false for those of hints.
+	// unsaved lists the keys that have changed, in the order of their first change. urgent has the same keys, and is false for the keys of hints.
 	unsaved []string
 	urgent  map[string]bool
 }

@@ -46,7 +46,7 @@ func hasFile(files []valueFile, name string) bool {
 // ObsoleteInMetadataDir reports whether a file of metadata.log.dir is one that the journals replace.
 func ObsoleteInMetadataDir(name string) bool { return hasFile(inMetadataDir, name) }
 
-// ReadValues returns the values in the files of a log directory. It omits those of unreadable files. complete is false if the ISR journal is one of them,
+// ReadValues returns the values in the files of a log directory. It skips unreadable files. complete is false if the ISR journal is one of them,
 // since the loss of any other file is harmless.
 func ReadValues(fs vfs.FS, dir string) (values map[sidecar.Key]string, complete bool) {
 	values, unreadable := readValues(fs, dir, inLogDir)

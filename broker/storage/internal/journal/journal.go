@@ -246,7 +246,7 @@ type CorruptSegment struct {
 // CorruptSegments lists the latest corruption on a disk, oldest first. Unused elements are zero.
 type CorruptSegments [3]CorruptSegment
 
-// CorruptSegments returns those of the log directory.
+// CorruptSegments returns the latest corrupt segments in the log directory.
 func (j *Journal) CorruptSegments() (all CorruptSegments) {
 	n, _ := j.Numbers(corruptionKey, 2*len(all))
 	for i := range all {
