@@ -14,7 +14,6 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/metadatalog/nodedir"
 )
 
 func TestVerifyChecksEveryFileOfADirectory(t *testing.T) {
@@ -34,7 +33,6 @@ func TestVerifyChecksEveryFileOfADirectory(t *testing.T) {
 	must(d.Close(1))
 	record := incarnation.Record{ID: kafka.UUID{1}, Directories: []kafka.DirectoryID{{2}}}
 	must(os.WriteFile(filepath.Join(dir, "kvorum-incarnation"), record.Append(nil), 0o644))
-	must(nodedir.WriteJSON(filepath.Join(dir, "kvorum-metadata-mark"), map[string]uint64{"instance": 1 << 63}))
 	expect := func(want ...string) {
 		t.Helper()
 		v, err := storage.Verify(t.Context(), dir, func(*storage.Verification, int) {})
@@ -48,7 +46,7 @@ func TestVerifyChecksEveryFileOfADirectory(t *testing.T) {
 	}
 	expect()
 	for _, name := range []string{
-		"kvorum-incarnation", "kvorum-metadata-mark", "kvorum-scrub-state", "kvorum-remote-catalog.0", "kvorum-remote-catalog.old",
+		"kvorum-incarnation", "kvorum-remote-catalog.0", "kvorum-remote-catalog.old",
 		"kvorum-set-aside-01.records", "kvorum-unknown", "kvorum-0/kvorum-unknown",
 	} {
 		must(os.WriteFile(filepath.Join(dir, name), []byte("damaged"), 0o644))

@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/metadata"
 	metacore "kvorum/broker/metadata/core"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/config/external"
 	"kvorum/internal/diskspace"
@@ -49,6 +50,8 @@ type Config struct {
 	NodeProblems func() []problem.Problem
 	// CheckMetadata verifies the node's metadata log on the device. It returns any corruption, after reporting it and starting its repair. It may be nil.
 	CheckMetadata func(context.Context) error
+	// KeepMark runs on a combined node for as long as the log directories are open, with their copies of the metadata mark. It may be nil.
+	KeepMark func(context.Context, []sidecar.Value)
 	// MetadataFailed is metadatalog.Options.OnFailure for the broker's own copy of the metadata log.
 	MetadataFailed func(error)
 	// Finder locates the active controller. If it is nil, the broker queries the controllers listed in Node.

@@ -3,7 +3,6 @@ package broker
 import (
 	"kvorum/broker/scrub"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 func (b *Broker) newScrubber() *scrub.Scrubber {
@@ -12,7 +11,7 @@ func (b *Broker) newScrubber() *scrub.Scrubber {
 		IntervalMs:     func() int64 { return b.layers.Load().Scrub().IntervalMs },
 		BytesPerSecond: func() int64 { return b.layers.Load().Scrub().BytesPerSecond },
 		BeforeSave:     func() { b.Problems() },
-		FS:             vfs.Default, StateDir: b.cfg.Node.MetadataLogDir, CheckMetadata: b.cfg.CheckMetadata, Logger: b.logger.With("component", "scrub"),
+		CheckMetadata:  b.cfg.CheckMetadata, Logger: b.logger.With("component", "scrub"),
 	})
 }
 

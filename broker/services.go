@@ -264,6 +264,9 @@ func (b *Broker) runServices(ctx context.Context) (stop func()) {
 	running.Go(func() { b.runMirrorSync(ctx) })
 	running.Go(func() { b.retryUnresolvedConfigs(ctx) })
 	running.Go(func() { b.confirmCoordinators(ctx) })
+	if b.cfg.KeepMark != nil {
+		running.Go(func() { b.cfg.KeepMark(ctx, b.dirs.Values(sidecar.MetadataMark)) })
+	}
 	for _, c := range b.certificates {
 		running.Go(func() { c.Watch(ctx) })
 	}

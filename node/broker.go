@@ -41,6 +41,7 @@ func (n *running) openBroker(ctx context.Context, c *controllerRole) (*brokerRol
 		source = quorum.NewSource(c.ctl, n.cfg.Broker.ServeWithoutQuorum, c.log.Alone)
 		cfg.Controller, cfg.NodeProblems, cfg.MetadataLog = c.handleForwarded, c.Problems, c.store
 		cfg.Source, cfg.Confirmed, cfg.Finder, cfg.KRaftVersion = source, source.Confirmed(), localFinder{c.ctl}, c.ctl.KRaftVersion
+		cfg.KeepMark = c.keepMark
 	}
 	b, err := broker.New(ctx, cfg)
 	if err != nil {

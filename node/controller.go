@@ -244,12 +244,6 @@ func (c *controllerRole) run(ctx context.Context) error {
 			return nil
 		}
 	})
-	if c.cfg.Broker != nil {
-		group.Go(func() error {
-			c.keepMark(after)
-			return nil
-		})
-	}
 	if c.addVoter != nil {
 		group.Go(func() error {
 			c.autoJoinQuorum(after)

@@ -4,22 +4,21 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"path/filepath"
 	"slices"
 	"time"
 
+	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/sidecar"
-	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
 
 // The broker of a combined node has no copy of the metadata to compare its controller's with. If the metadata logs of
 // all nodes were restored from an old copy, the brokers would follow outdated leaders and truncate their partitions. A
-// mark in every log directory detects that at startup, even if metadata.log.dir is a separate volume that was restored
-// together with its own mark (docs/internals/formats/recovery.md).
+// mark in the journal of every log directory detects that at startup (docs/internals/formats/recovery.md).
 
 // markInterval bounds how far the mark lags after a crash. A copy that is more recent than the mark is not detected.
 const markInterval = 5 * time.Second
@@ -31,12 +30,6 @@ type metadataMark struct {
 	EndOffset kafka.Offset `json:"end_offset"`
 	// Epoch is the epoch of the last record before EndOffset, or 0 if it is unknown.
 	Epoch kafka.LeaderEpoch `json:"epoch,omitempty"`
-}
-
-// markDirs returns the directories that hold a copy of the mark.
-func (n *running) markDirs() []string {
-	others := slices.DeleteFunc(slices.Clone(n.cfg.LogDirs), func(dir string) bool { return dir == n.cfg.MetadataLogDir })
-	return append([]string{n.cfg.MetadataLogDir}, others...)
 }
 
 // checkMark fails if the metadata log ends before the mark.
@@ -51,31 +44,27 @@ func (c *controllerRole) checkMark(mark, end kafka.Offset) error {
 // readMark returns the highest offset in any copy of the mark. It ignores a copy that it cannot read, so that a failed log directory does not prevent
 // a start.
 func (n *running) readMark(instance uint64) (end kafka.EpochOffset) {
-	for _, dir := range n.markDirs() {
-		path := filepath.Join(dir, sidecar.MetadataMark.Name)
+	for _, dir := range n.cfg.LogDirs {
 		var mark metadataMark
-		text, err := readall.File(path)
-		if err == nil {
-			err = nodedir.DecodeJSON(path, text, &mark)
-		}
+		err := logdirs.ValueIn(vfs.Default, dir, sidecar.MetadataMark, &mark)
 		if err == nil && mark.Instance == instance && mark.EndOffset > end.Offset {
 			end = kafka.EpochOffset{Offset: mark.EndOffset, Epoch: mark.Epoch}
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			n.options.Logger.Warn("ignoring an unreadable metadata mark", "path", path, "error", err)
+			n.options.Logger.Warn("ignoring an unreadable metadata mark", "path", dir, "error", err)
 		}
 	}
 	return end
 }
 
-// keepMark advances the mark periodically, and once more when ctx ends. A failed log directory does not affect the
-// other copies, and is logged only once.
-func (c *controllerRole) keepMark(ctx context.Context) {
-	marked, failing := map[string]kafka.EpochOffset{}, map[string]bool{}
+// keepMark advances the copies of the mark periodically, and once more when ctx ends. A failed log directory does not affect the other copies, and is logged
+// only once.
+func (c *controllerRole) keepMark(ctx context.Context, copies []sidecar.Value) {
+	marked, failing := make([]kafka.EpochOffset, len(copies)), make([]bool, len(copies))
 	for running := true; running; {
 		running = clock.Sleep(ctx, markInterval)
 		end := c.store.EpochEnd(c.store.LastEpoch())
-		behind := slices.DeleteFunc(c.markDirs(), func(dir string) bool { return marked[dir] == end })
-		if len(behind) == 0 || c.disk.Status().State != diskspace.Enough || c.storageLost() {
+		behind := slices.ContainsFunc(marked, func(at kafka.EpochOffset) bool { return at != end })
+		if !behind || c.disk.Status().State != diskspace.Enough || c.storageLost() {
 			continue
 		}
 		// The metadata log becomes durable first, so that a power loss cannot leave the mark ahead of it.
@@ -83,22 +72,14 @@ func (c *controllerRole) keepMark(ctx context.Context) {
 			c.options.Logger.Warn("cannot write the metadata mark", "error", err)
 			continue
 		}
-		for _, dir := range behind {
-			err := c.writeMark(dir, end)
+		for i, v := range copies {
+			err := v.Store(metadataMark{Instance: c.instance, EndOffset: end.Offset, Epoch: end.Epoch})
 			if err == nil {
-				marked[dir] = end
-			} else if !failing[dir] {
-				c.options.Logger.Warn("cannot write the metadata mark", "directory", dir, "error", err)
+				marked[i] = end
+			} else if !failing[i] {
+				c.options.Logger.Warn("cannot write the metadata mark", "error", err)
 			}
-			failing[dir] = err != nil
+			failing[i] = err != nil
 		}
 	}
-}
-
-// writeMark writes only to a formatted directory, because any other may be the mount point of a missing disk.
-func (c *controllerRole) writeMark(dir string, end kafka.EpochOffset) error {
-	if _, err := nodedir.ReadMeta(dir); err != nil {
-		return err
-	}
-	return nodedir.WriteJSON(filepath.Join(dir, sidecar.MetadataMark.Name), metadataMark{Instance: c.instance, EndOffset: end.Offset, Epoch: end.Epoch})
 }

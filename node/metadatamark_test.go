@@ -20,15 +20,12 @@ func TestCombinedNodeRejectsAnOldCopyOfItsMetadataLog(t *testing.T) {
 	checkRestoreIsRejected(t, cfg, filepath.Join(cfg.MetadataLogDir, nodedir.MetadataDir))
 }
 
-// The restored volume has an old mark, and the mark in the first log directory can be neither read nor written.
+// The mark in the first log directory can be neither read nor written.
 func TestCombinedNodeRejectsAnOldCopyOfItsMetadataVolume(t *testing.T) {
 	t.Parallel()
 	failed := t.TempDir()
 	cfg := combined(t, "metadata.log.dir="+filepath.Join(t.TempDir(), "metadata"), "log.dirs="+failed+","+t.TempDir())
-	if err := os.Mkdir(filepath.Join(failed, "kvorum-metadata-mark.tmp"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(failed, "kvorum-metadata-mark"), []byte("corrupt"), 0o644); err != nil {
+	if err := os.Mkdir(filepath.Join(failed, "kvorum-journal"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	checkRestoreIsRejected(t, cfg, cfg.MetadataLogDir)

@@ -10,13 +10,11 @@ import (
 
 	"kvorum/broker/incarnation"
 	"kvorum/broker/remote/catalog"
-	scrubcore "kvorum/broker/scrub/core"
 	"kvorum/broker/storage/setaside"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
-	"kvorum/metadatalog/nodedir"
 )
 
 // maxVerifiedBytes limits the memory that a corrupt file can use.
@@ -51,10 +49,6 @@ func (v *Verification) checkOwnedFile(dir, name string) error {
 		return err
 	case sidecar.Incarnation:
 		decode = func(data []byte) error { _, err := incarnation.Parse(data); return err }
-	case sidecar.ScrubState:
-		decode = func(data []byte) error { _, err := scrubcore.DecodeState(data); return err }
-	case sidecar.MetadataMark:
-		decode = func(data []byte) error { return nodedir.DecodeJSON(path, data, new(map[string]any)) }
 	case sidecar.RemoteCatalog:
 		number, _ := sidecar.RemoteCatalog.Cut(name)
 		partition, err := strconv.ParseUint(number, 10, 31)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -22,8 +23,13 @@ import (
 	"kvorum/admin/scrub"
 	"kvorum/broker/kvorumtest"
 	"kvorum/broker/scrub/core"
+	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/config"
+	"kvorum/internal/clock"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/internal/testkit/testwait"
 	"kvorum/internal/vfs"
@@ -165,9 +171,10 @@ func (f *fixture) editStopped(broker, offset int, change func([]byte) []byte) (r
 	f.restart(broker, func() {
 		restored = f.edit(broker, offset, change)
 		indexes, _ := filepath.Glob(filepath.Join(f.dirs[broker], "orders-0", "*index"))
-		for _, path := range append(indexes, filepath.Join(f.dirs[broker], sidecar.Journal.Name)) {
+		for _, path := range indexes {
 			f.check(os.Remove(path))
 		}
+		f.check(checkpoint.WriteCleanShutdown(vfs.Default, f.dirs[broker], kafka.NoBrokerEpoch))
 		path := filepath.Join(f.dirs[broker], checkpoint.RecoveryPoint)
 		points, err := checkpoint.ReadOffsets(vfs.Default, path)
 		f.check(errors.Join(err, os.WriteFile(path, points.Append(nil), 0o644)))
@@ -232,7 +239,7 @@ func TestGapFromBeforeTrackingMayBeCompaction(t *testing.T) {
 		testwait.Until(t, fmt.Sprintf("offset %d is restored", offset), func() bool { f.await(f.request(false)); return has(offset) })
 	}
 	produce(nil, nil)
-	loseState := func(broker int) { f.check(os.RemoveAll(filepath.Join(f.dirs[broker], "kvorum-scrub-state"))) }
+	loseState := func(broker int) { f.changeState(broker, func([]core.Replica) []core.Replica { return nil }) }
 	f.editStopped(2, 15, func([]byte) []byte { loseState(2); return nil }) // The log now looks like one from Apache Kafka.
 	loseAndRestore(80)                                                     // It has no key.
 	f.await(f.request(false))
@@ -242,6 +249,29 @@ func TestGapFromBeforeTrackingMayBeCompaction(t *testing.T) {
 	if has(15) {
 		t.Fatal("a superseded record was restored")
 	}
+}
+
+// changeState replaces the scrub state of a stopped broker.
+func (f *fixture) changeState(broker int, change func([]core.Replica) []core.Replica) {
+	epoch, _, err := checkpoint.ReadCleanShutdown(vfs.Default, f.dirs[broker])
+	f.check(err)
+	d, err := logdirs.Open(logdirs.Options{
+		FS: vfs.Default, Directories: []logdirs.Directory{{Path: f.dirs[broker]}}, OpenFiles: 8, Clock: clock.System,
+		Config: func(string) storage.LogConfig { return storage.NewLogConfig(config.Layers{}, nil) },
+	})
+	f.check(err)
+	rows, _ := d.Table(sidecar.ScrubState).Rows()
+	stored, changed := make([]core.Replica, len(rows)), map[string]string{}
+	for i, row := range rows {
+		f.check(json.Unmarshal([]byte(row), &stored[i]))
+	}
+	for _, r := range change(stored) {
+		row, err := json.Marshal(r)
+		f.check(err)
+		changed[fmt.Sprint(len(changed))] = string(row)
+	}
+	f.check(d.Table(sidecar.ScrubState).StoreRows(changed))
+	f.check(d.Close(epoch))
 }
 
 func TestBatchShiftedAcrossStepsIsNotCopied(t *testing.T) {
@@ -257,7 +287,7 @@ func TestBatchShiftedAcrossStepsIsNotCopied(t *testing.T) {
 			}
 			return len(findings) > 0 && findings[0].State == scrubbing.Mismatch
 		})
-		f.restart(2, func() { f.check(os.Remove(filepath.Join(f.dirs[2], "kvorum-scrub-state"))) })
+		f.restart(2, func() { f.changeState(2, func([]core.Replica) []core.Replica { return nil }) })
 	}
 }
 
@@ -318,39 +348,36 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	f := scrubStart(t, 1, kvorumtest.Property("kvorum.scrub.bytes.per.second", "1048576"))
 	s := f.request(false)
 	testwait.Until(t, "the scrub has begun", func() bool { b := f.request(true).Brokers[0]; return b.PendingBytes < b.Bytes })
-	path := filepath.Join(f.dirs[1], "kvorum-scrub-state")
 	f.restart(1, func() {
-		data, _ := os.ReadFile(path)
-		if stored, err := core.DecodeState(data); !slices.ContainsFunc(stored, func(r core.Replica) bool { return r.Pass.Next > 10 }) {
-			t.Fatalf("the state has no progress: %s, %v", data, err)
-		}
+		f.changeState(1, func(stored []core.Replica) []core.Replica {
+			if !slices.ContainsFunc(stored, func(r core.Replica) bool { return r.Pass.Next > 10 }) {
+				t.Fatalf("the state has no progress: %+v", stored)
+			}
+			return stored
+		})
 		f.edit(1, 10, flipBit)
 		f.edit(1, 70, flipBit)
 	})
 	if findings, _ := f.await(s); len(findings) != 1 || findings[0].From != 70 {
 		t.Fatalf("the scrub did not continue where it stopped: %+v", findings)
 	}
-	f.restart(1, func() { f.check(os.WriteFile(path, []byte("corrupt"), 0o600)) })
-	testwait.Until(t, "a corrupt state file has caused a full scrub", func() bool { return len(f.request(true).Brokers[0].Findings) == 2 })
+	f.restart(1, func() { f.check(os.WriteFile(filepath.Join(f.dirs[1], "kvorum-journal"), []byte("corrupt"), 0o600)) })
+	testwait.Until(t, "a corrupt journal has caused a full scrub", func() bool { return len(f.request(true).Brokers[0].Findings) == 2 })
 }
 
 func TestFailureIsRetriedAfterRestartDuringRequestedScrub(t *testing.T) {
 	f := scrubStart(t, 1)
 	s := f.request(false)
 	f.restart(1, func() {
-		path := filepath.Join(f.dirs[1], "kvorum-scrub-state")
-		data, _ := os.ReadFile(path)
-		stored, err := core.DecodeState(data)
-		f.check(err)
-		for i := range stored {
-			r := &stored[i]
-			if r.Requested = true; r.Key == core.NodeFiles {
-				r.Fail("the metadata log is corrupt", 0, 0)
+		f.changeState(1, func(stored []core.Replica) []core.Replica {
+			for i := range stored {
+				r := &stored[i]
+				if r.Requested = true; r.Key == core.NodeFiles {
+					r.Fail("the metadata log is corrupt", 0, 0)
+				}
 			}
-		}
-		data, err = core.EncodeState(stored)
-		f.check(err)
-		f.check(os.WriteFile(path, data, 0o600))
+			return stored
+		})
 	})
 	if findings, _ := f.await(s); len(findings) > 0 {
 		t.Fatalf("got findings %+v", findings)

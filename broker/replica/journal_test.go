@@ -134,7 +134,7 @@ func (w *world) wantEmptyJournal() {
 	}
 }
 
-// failingFS can fail to replace the journal of a log directory.
+// failingFS can fail to write the journal of a log directory.
 type failingFS struct {
 	vfs.FS
 	failing atomic.Bool
@@ -148,11 +148,11 @@ func newFailingWorld(t *testing.T) (*world, *failingFS) {
 	return w, fs
 }
 
-func (fs *failingFS) Create(path string, category vfs.DiskWriteCategory) (vfs.File, error) {
+func (fs *failingFS) OpenReadWrite(path string, category vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
 	if fs.failing.Load() && strings.Contains(path, sidecar.Journal.Name) {
 		return nil, os.ErrPermission
 	}
-	return fs.FS.Create(path, category)
+	return fs.FS.OpenReadWrite(path, category, opts...)
 }
 
 // forbiddenController fails the test if it receives a request.

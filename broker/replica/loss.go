@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -335,11 +334,10 @@ func (p *Partition) closeGap(a assignment) bool {
 // setAsideUnique sets aside the records that only the incomplete log has, so that the health check reports them and an operator can export them. The
 // replica must be in sync, because its new log is used in place of the leader's for the comparison.
 func (p *Partition) setAsideUnique(retained *storage.StrayLog) {
-	old, err := retained.Open()
-	if err == nil {
+	err := retained.Read(func(old *storage.Log) error {
 		from := old.DivergenceOffset(p.Log())
-		err = errors.Join(p.owner.truncationGuard.Preserve(old, from, core.CommitmentFrom(from, old.HighWatermark())), old.Close())
-	}
+		return p.owner.truncationGuard.Preserve(old, from, core.CommitmentFrom(from, old.HighWatermark()))
+	})
 	if err != nil {
 		p.owner.logger.Error("cannot set aside the records that only an incomplete log has; they remain in its -stray directory",
 			"partition", p.name, "error", err)

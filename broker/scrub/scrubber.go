@@ -20,9 +20,9 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/scrub/core"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 )
 
@@ -53,12 +53,9 @@ type Config struct {
 	Scheduler *background.Scheduler
 	// CheckMetadata verifies the metadata log. It may be nil.
 	CheckMetadata func(context.Context) error
-	// BeforeSave runs before each periodic write of the state file, so that it can call Recall.
+	// BeforeSave runs before each periodic write of the state, so that it can call Recall.
 	BeforeSave func()
-	// StateDir is the directory of the state file in FS.
-	FS       vfs.FS
-	StateDir string
-	Logger   *slog.Logger
+	Logger     *slog.Logger
 }
 
 // Scrubber scrubs the replicas of one broker. Its methods are safe for concurrent use.
@@ -83,7 +80,7 @@ func New(cfg Config) *Scrubber {
 	configuredMs := cfg.IntervalMs
 	cfg.IntervalMs = func() int64 { return aging.ScaleMs(configuredMs()) }
 	return &Scrubber{
-		cfg: cfg, state: loadState(cfg.FS, cfg.StateDir, cfg.Logger),
+		cfg: cfg, state: loadState(cfg.Dirs.Table(sidecar.ScrubState), cfg.Logger),
 		throttle:  throttle{rate: cfg.BytesPerSecond, scheduler: cfg.Scheduler, turn: make(chan struct{}, 1)},
 		requested: make(chan struct{}, 1), peers: peers{dial: cfg.Dial, links: map[kafka.BrokerID]peerLink{}},
 	}

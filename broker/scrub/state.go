@@ -1,8 +1,8 @@
 package scrub
 
 import (
-	"errors"
-	"io/fs"
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -10,39 +10,39 @@ import (
 	"kvorum/broker/replica"
 	"kvorum/broker/scrub/core"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
-// state holds one entry for each local replica, and stores the entries in a file.
+// state holds one entry for each local replica, and stores the entries in a journal.
 type state struct {
-	dir    sidecar.Dir
+	table  sidecar.Table
 	logger *slog.Logger
-	saving sync.Mutex // orders the writes of the file
+	saving sync.Mutex // orders the writes
 
 	mu       sync.Mutex // never held during I/O
 	replicas map[core.Key]*core.Replica
 	dirty    bool
-	// lost is true if the file was unreadable. The first replicas are then scrubbed immediately, to find their mismatches again.
+	// lost is true if the stored entries were lost. The first replicas are then scrubbed immediately, to find their mismatches again.
 	lost bool
-	// missing is true if there was no file, as after an upgrade. The first replicas are then scrubbed soon.
+	// missing is true if there were none, as after an upgrade. The first replicas are then scrubbed soon.
 	missing bool
 }
 
-func loadState(files vfs.FS, dir string, logger *slog.Logger) *state {
-	s := &state{dir: sidecar.Dir{FS: files, Path: dir}, logger: logger, replicas: map[core.Key]*core.Replica{}}
-	var stored []core.Replica
-	data, err := s.dir.Read(sidecar.ScrubState)
-	if err == nil {
-		stored, err = core.DecodeState(data)
-	}
-	if s.missing = errors.Is(err, fs.ErrNotExist); err != nil && !s.missing {
-		logger.Warn("cannot read the scrub state, scrubbing all replicas", "file", s.dir.At(sidecar.ScrubState.Name), "error", err)
-		s.lost, s.dirty = true, true
-	}
-	for _, r := range stored {
+func loadState(table sidecar.Table, logger *slog.Logger) *state {
+	rows, lost := table.Rows()
+	s := &state{table: table, logger: logger, replicas: map[core.Key]*core.Replica{}, lost: lost, missing: !lost && len(rows) == 0}
+	for _, row := range rows {
+		var r core.Replica
+		if jsondoc.Decode([]byte(row), &r) != nil {
+			s.lost = true
+			continue
+		}
 		r.Resume(nowMs())
 		s.replicas[r.Key] = &r
+	}
+	if s.lost {
+		logger.Warn("the scrub state is lost, scrubbing all replicas")
 	}
 	return s
 }
@@ -132,12 +132,13 @@ func (s *state) save() {
 	}
 	s.dirty = false
 	s.mu.Unlock()
-	data, err := core.EncodeState(all)
-	if err == nil {
-		err = s.dir.Replace(sidecar.ScrubState, data)
+	rows := make(map[string]string, len(all))
+	for _, r := range all {
+		row, _ := json.Marshal(r) // Every field has an encoding.
+		rows[fmt.Sprint(r.TopicID, "-", r.Partition)] = string(row)
 	}
-	if err != nil {
-		s.logger.Warn("cannot save the scrub state", "file", s.dir.At(sidecar.ScrubState.Name), "error", err)
+	if err := s.table.StoreRows(rows); err != nil {
+		s.logger.Warn("cannot save the scrub state", "error", err)
 		s.mu.Lock()
 		s.dirty = true
 		s.mu.Unlock()

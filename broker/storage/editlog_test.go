@@ -19,6 +19,9 @@ import (
 
 const editsPath = "/edits"
 
+// stampBytes is the size of the first line, whose loss is harmless.
+const stampBytes = 42
+
 func readEdits(t *testing.T, fsys vfs.FS, expected editlog.Position) (*editlog.File, editlog.Condition) {
 	t.Helper()
 	f, condition, err := editlog.Read(fsys, editsPath, expected, 7)
@@ -82,7 +85,7 @@ func TestEditLogDetectsEveryFlippedBitAndEveryOlderCopy(t *testing.T) {
 	}
 	intact := versions[len(versions)-1]
 	damaged := versions[:len(versions)-1]
-	for bit := range 8 * len(bytes.TrimRight(intact, "\x00")) {
+	for bit := 8 * stampBytes; bit < 8*len(bytes.TrimRight(intact, "\x00")); bit++ {
 		flipped := bytes.Clone(intact)
 		flipped[bit/8] ^= 1 << (bit % 8)
 		damaged = append(damaged, flipped)
@@ -101,9 +104,29 @@ func TestEditLogDetectsEveryFlippedBitAndEveryOlderCopy(t *testing.T) {
 	}
 }
 
+func TestEditLogRevealsDamageToItsLastEditsByItself(t *testing.T) {
+	t.Parallel()
+	mem := pebblevfs.NewMem()
+	f := editlog.New(mem, editsPath, 7)
+	succeed(t, f.Store(map[string]string{"a": "1"}), f.Store(map[string]string{"a": "2"}))
+	intact, err := logfile.Read(mem, editsPath)
+	succeed(t, err)
+	for at := range len(bytes.TrimRight(intact, "\x00")) {
+		flipped := bytes.Clone(intact)
+		flipped[at] ^= 1
+		for _, data := range [][]byte{flipped, intact[:at], append(intact[:at:at], make([]byte, len(intact)-at)...)} {
+			succeed(t, logfile.Write(mem, editsPath, data))
+			again, condition := readEdits(t, mem, editlog.Position{})
+			if at >= stampBytes && condition != editlog.Damaged || condition == editlog.Intact && again.Get("a") != "2" {
+				t.Fatalf("%q is in condition %d", bytes.TrimRight(data, "\x00"), condition)
+			}
+		}
+	}
+}
+
 func TestEditLogOfALaterReleaseIsRefused(t *testing.T) {
 	mem, body := pebblevfs.NewMem(), "1 0 kvorum 2 7"
-	succeed(t, logfile.Write(mem, editsPath, fmt.Appendf(nil, "%08x %s\n", crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli)), body)))
+	succeed(t, logfile.Write(mem, editsPath, fmt.Appendf(make([]byte, stampBytes), "%08x %s\n", crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli)), body)))
 	if _, _, err := editlog.Read(mem, editsPath, editlog.Position{}, 7); !errors.Is(err, editlog.ErrVersion) {
 		t.Errorf("got %v", err)
 	}

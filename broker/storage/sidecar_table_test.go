@@ -58,22 +58,19 @@ func TestEntriesAreConsistent(t *testing.T) {
 		if _, err := os.Stat("../../" + f.Owner); err != nil {
 			t.Errorf("the owner of %s does not exist: %v", f.Name, err)
 		}
-		if f.Sealed() && f.MaxBytes == 0 {
-			t.Errorf("%s has no size limit", f.Name)
-		}
 	}
 }
 
 // Packages in lower layers cannot import the table.
 func TestTableHasTheFilesOfLowerLayers(t *testing.T) {
-	if sidecar.Find(diskspace.ReserveFile) != sidecar.Reserve || sidecar.Find(nodedir.RestoringFile) != sidecar.Restoring {
-		t.Errorf("the table lacks %s or %s", diskspace.ReserveFile, nodedir.RestoringFile)
+	if sidecar.Find(diskspace.ReserveFile) != sidecar.Reserve || sidecar.Find(nodedir.RestoreFile) != sidecar.Restored {
+		t.Errorf("the table lacks %s or %s", diskspace.ReserveFile, nodedir.RestoreFile)
 	}
 }
 
 // Each kind of file can be lost or outdated on its own, so new state belongs in the manifest or the journal.
 func TestNoKindOfFileIsAdded(t *testing.T) {
-	if limit := 17; len(sidecar.All) > limit {
+	if limit := 12; len(sidecar.All) > limit {
 		t.Errorf("the table has %d kinds of files, want at most %d", len(sidecar.All), limit)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/logfile"
@@ -14,25 +15,31 @@ import (
 )
 
 // StrayLog is a log that was renamed to a stray because it has a gap.
-type StrayLog struct{ options Options }
+type StrayLog struct {
+	options Options
+	owner   sync.Locker
+}
 
-// AsStray returns a handle for reading a closed log whose directory has been renamed to dir.
-func (l *Log) AsStray(dir string, nowMs int64) *StrayLog {
+// AsStray returns a handle for reading a closed log whose directory has been renamed to dir. owner excludes other changes to that directory.
+func (l *Log) AsStray(dir string, nowMs int64, owner sync.Locker) *StrayLog {
 	return &StrayLog{Options{
 		Partition: l.Partition(), TopicID: l.TopicID(), Dir: dir, Files: l.options.Files, Config: l.Config(),
 		LogStart: l.LogStart(), RecoveryPoint: l.RecoveryPoint(), HighWatermark: l.HighWatermark(), Disk: l.options.Disk,
 		ProducerExpirationMs: l.options.ProducerExpirationMs, NowMs: nowMs,
 		DetectLoss: true,
-	}}
+	}, owner}
 }
 
-// Open opens the stray log. The caller must close it.
-func (r *StrayLog) Open() (*Log, error) {
+// Read opens the stray log, calls use, and closes the log.
+func (r *StrayLog) Read(use func(*Log) error) error {
+	r.owner.Lock()
+	defer r.owner.Unlock()
 	l, err := Open(r.options)
-	if err == nil {
-		l.SetHighWatermark(r.options.HighWatermark)
+	if err != nil {
+		return err
 	}
-	return l, err
+	l.SetHighWatermark(r.options.HighWatermark)
+	return errors.Join(use(l), l.Close())
 }
 
 // DivergenceOffset returns the offset from which other does not have this log's records. Two replicas that have the same leader
@@ -60,7 +67,7 @@ func CheckStraySegments(fs vfs.FS, dir string) error {
 		return err
 	}
 	if origin, _ := m.Origin(); origin == manifest.Lost {
-		return fmt.Errorf("%s may be incomplete: its %s is corrupt; remove that file to accept the segments as they are", dir, sidecar.Manifest.Name)
+		return fmt.Errorf("%s may be incomplete: its %s was lost or corrupt; remove that file to accept the segments as they are", dir, sidecar.Manifest.Name)
 	}
 	bases := logfile.Offsets(names, logfile.Log)
 	if len(bases) == 0 { // An earlier release listed no single segment, and retained the checksums of deleted ones.

@@ -38,9 +38,6 @@ const MetaFile = "meta.properties"
 // directory that holds the metadata log.
 const LockFile = ".lock"
 
-// RestoringFile exists in the metadata log directory while a restore from a bucket is incomplete.
-const RestoringFile = "kvorum-restoring"
-
 // StoreDir is the directory of the metadata store within MetadataDir.
 const StoreDir = "store"
 
@@ -159,21 +156,13 @@ func (m *MetaProperties) encode() []byte {
 	return []byte(checksumLine(b.String()) + "\n" + b.String())
 }
 
-// Unused reports whether a formatted directory contains only the files written by formatting and the mark of a restore, so no node has run on it.
+// Unused reports whether a formatted directory contains only the files written by formatting and the mark of an incomplete restore, so no node has run on it.
 func Unused(dir string) bool {
-	return onlyHas(dir, func(name string) bool {
-		return name == MetaFile || name == LockFile || name == "lost+found" || name == RestoringFile || name == vfs.Temporary(RestoringFile) ||
+	_, restored, _ := ReadRestore(dir) // An unreadable directory does not count as unused in any case.
+	return !restored && onlyHas(dir, func(name string) bool {
+		return name == MetaFile || name == LockFile || name == "lost+found" || isRestoreFile(name) ||
 			name == MetadataDir && onlyHas(filepath.Join(dir, name), FormattingFile)
 	})
-}
-
-// CheckNotRestoring returns an error if a restore from a bucket has begun in a metadata log directory and is incomplete.
-func CheckNotRestoring(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, RestoringFile)); err == nil {
-		return fmt.Errorf("the restore of %s is incomplete: run `kvorum cluster restore` again, or empty the log directories and format them "+
-			"to use the node without a restore", dir)
-	}
-	return nil
 }
 
 func onlyHas(dir string, expected func(name string) bool) bool {

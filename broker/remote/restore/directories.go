@@ -5,23 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/bounded/jsondoc"
-	"kvorum/internal/bounded/readall"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
 
-// progress is the content of nodedir.RestoringFile. While that file exists, the node does not start, and the directories hold only what formatting and
-// the restore have written.
+// progress is the content of nodedir.RestoreFile while the restore is incomplete. The node then does not start, and the directories hold only what
+// formatting and the restore have written.
 type progress struct {
 	Plan        string                       `json:"plan"`
 	Directories map[string]kafka.DirectoryID `json:"directories"`
@@ -61,21 +58,18 @@ func inspect(node *config.Node) (*directories, error) {
 		}
 		ids[dir] = meta.DirectoryID
 	}
-	text, err := readall.File(d.path(nodedir.RestoringFile))
-	if err == nil {
-		if err := jsondoc.Decode(text, &d.progress); err != nil || d.Plan != "" && !maps.Equal(ids, d.Directories) {
-			return nil, fmt.Errorf("%s is corrupt, or the log directories have changed since the restore began: empty the directories and format them again",
-				d.path(nodedir.RestoringFile))
-		}
-		if d.Plan != "" {
-			return d, nil
-		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	text, complete, err := nodedir.ReadRestore(node.MetadataLogDir)
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	if digest, err := readall.File(d.path(sidecar.Restored.Name)); !errors.Is(err, fs.ErrNotExist) {
-		d.Plan, d.done = string(digest), true
-		return d, err
+	case complete:
+		d.Plan, d.done = string(text), true
+		return d, nil
+	case text != nil && (jsondoc.Decode(text, &d.progress) != nil || d.Plan != "" && !maps.Equal(ids, d.Directories)):
+		return nil, fmt.Errorf("%s is corrupt, or the log directories have changed since the restore began: empty the directories and format them again",
+			d.path(nodedir.RestoreFile))
+	case d.Plan != "":
+		return d, nil
 	}
 	d.Directories = ids
 	return d, d.checkUnused()
@@ -111,9 +105,7 @@ func (d *directories) mark(p progress) error {
 	if err != nil {
 		return err
 	}
-	// The identity holds the credentials of the first users.
-	private := func(temporary string) ([]byte, error) { return text, os.Chmod(temporary, 0o600) }
-	return vfs.ReplaceWith(vfs.Default, d.path(nodedir.RestoringFile), private)
+	return nodedir.WriteRestore(d.node.MetadataLogDir, text)
 }
 
 // begin commits the node to a plan, and removes what an interrupted restore has written.
@@ -128,7 +120,7 @@ func (d *directories) begin(digest string) error {
 			return err
 		}
 		for _, e := range entries {
-			if slices.Contains([]string{nodedir.MetaFile, nodedir.LockFile, nodedir.RestoringFile, "lost+found"}, e.Name()) {
+			if slices.Contains([]string{nodedir.MetaFile, nodedir.LockFile, nodedir.RestoreFile, "lost+found"}, e.Name()) {
 				continue
 			}
 			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
@@ -141,11 +133,5 @@ func (d *directories) begin(digest string) error {
 
 // finish allows the node to start.
 func (d *directories) finish() error {
-	if err := nodedir.WriteFile(d.path(sidecar.Restored.Name), []byte(d.Plan)); err != nil {
-		return err
-	}
-	if err := os.Remove(d.path(nodedir.RestoringFile)); err != nil {
-		return err
-	}
-	return vfs.SyncDir(vfs.Default, d.node.MetadataLogDir)
+	return nodedir.WriteRestore(d.node.MetadataLogDir, []byte(d.Plan))
 }

@@ -65,7 +65,7 @@ type Replica struct {
 	Pass    Pass  `json:"pass,omitzero"`
 	// Requested is true while an operator waits for a pass.
 	Requested bool `json:"requested,omitempty"`
-	// Unknown is true until the first pass of a replica that existed without a state file.
+	// Unknown is true until the first pass of a replica that existed without a stored state.
 	Unknown bool `json:"unknown,omitempty"`
 	// PeerFailures counts the consecutive passes with a Pass.PeerFailure, and PeerFailure is the latest one, or empty if its broker is no longer a replica.
 	PeerFailures int    `json:"peer_failures,omitempty"`

@@ -2,7 +2,6 @@ package core
 
 import (
 	"errors"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -72,21 +71,6 @@ func TestMismatchLastsUntilItsWholeRangeMatches(t *testing.T) {
 	r.Compared(2, offsets(50, 100)[0], nil)
 	if got := r.Problems(1, now+3*week, week); len(got) != 1 || got[0].Kind != problem.ScrubOverdue {
 		t.Errorf("got %+v, want only an overdue scrub", got)
-	}
-}
-
-func TestStateFileDetectsEveryFlippedBit(t *testing.T) {
-	want := []Replica{{SinceMs: now, Pass: Pass{StartedMs: now, Next: 1, End: 2}, Requested: true, Failure: "<a>", Mismatches: []Mismatch{{2, offsets(4, 7)[0]}}}}
-	data, _ := EncodeState(want)
-	if got, err := DecodeState(data); !reflect.DeepEqual(got, want) {
-		t.Fatalf("got %+v, %v", got, err)
-	}
-	for bit := range 8 * len(data) {
-		flipped := slices.Clone(data)
-		flipped[bit/8] ^= 1 << (bit % 8)
-		if got, err := DecodeState(flipped); err == nil && !reflect.DeepEqual(got, want) {
-			t.Errorf("accepted %s", flipped)
-		}
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -194,8 +193,7 @@ func (d *Dirs) Restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, error
 	return d.Strays.adopt(p, topic)
 }
 
-// restoreDir renames the directory of a retained log or a stray to a current partition name. It removes the metadata files only after the new name is
-// durable, because a power loss could otherwise bring back the old name without them.
+// restoreDir renames the directory of a retained log or a stray to a current partition name.
 func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 	if err := d.checkDirName(name); err != nil {
 		return err
@@ -210,13 +208,6 @@ func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 	if err := d.renameIn(parent, from, name); err != nil {
 		return err
 	}
-	if d.syncAfterRename(parent) != nil {
-		return nil
-	}
-	for _, file := range []string{sidecar.RetainedLog.Name, sidecar.StrayLog.Name} {
-		if err := d.sidecars(parent, name).Remove(file); err != nil {
-			d.o.Logger.Warn("restored a log but could not remove its metadata file", "path", fs.PathJoin(parent.Path, name, file), "error", err)
-		}
-	}
+	_ = d.syncAfterRename(parent) // If a power loss brings back the old name, its description still applies.
 	return nil
 }

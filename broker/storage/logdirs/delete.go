@@ -171,7 +171,6 @@ func (d *Dirs) rename(e *logEntry, kind dirKind) error {
 	fs, parent := d.o.FS, e.parent
 	var described strayMetadata
 	if kind == stray {
-		d.carryImport(e)
 		described = d.Strays.writeDescription(e, name)
 	}
 	if err := d.renameIn(parent, e.name, name); err != nil {
@@ -221,5 +220,5 @@ func (d *Dirs) KeepAsStray(l *storage.Log) (*storage.StrayLog, error) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return l.AsStray(d.o.FS.PathJoin(e.parent.Path, e.name), d.wallMs()), nil
+	return l.AsStray(d.o.FS.PathJoin(e.parent.Path, e.name), d.wallMs(), &d.Strays.io), nil
 }

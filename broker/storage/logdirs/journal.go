@@ -63,13 +63,6 @@ func (d *Dirs) markUnimported(path string) error {
 	return nil
 }
 
-// carryImport lets a pending import follow a directory that is about to be renamed. The log must not be open, and e.mu must be held, so that no import runs.
-func (d *Dirs) carryImport(e *logEntry) {
-	if e.foreign {
-		d.checkFsync(e.parent, d.markUnimported(d.o.FS.PathJoin(e.parent.Path, e.name)))
-	}
-}
-
 // dropStaleExpectations removes the expectations of the partition directories that no longer exist.
 func (dir *directory) dropStaleExpectations(names []string) {
 	names = slices.Sorted(slices.Values(names))

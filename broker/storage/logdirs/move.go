@@ -339,7 +339,9 @@ func (m *Moves) renameDir(parent *directory, from, to string) error {
 // be held.
 func (m *Moves) install(f *logEntry) (*logEntry, error) {
 	name := dirName(f.partition, current, kafka.UUID{})
-	m.logs.carryImport(f)
+	if f.foreign { // The pending import must follow the directory.
+		m.checkFsync(f.parent, m.logs.markUnimported(m.o.FS.PathJoin(f.parent.Path, f.name)))
+	}
 	m.logs.forgetManifest(f.parent, f.name)
 	if err := m.renameDir(f.parent, f.name, name); err != nil {
 		return nil, err

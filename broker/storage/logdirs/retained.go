@@ -1,24 +1,19 @@
 package logdirs
 
 import (
-	"errors"
 	"fmt"
-	iofs "io/fs"
 	"slices"
 	"sync"
 
 	"kvorum/broker/deletion"
-	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
-// The broker can retain the log of a deleted topic for a while so that the topic can be restored. The directory gets the usual -delete name, plus a
-// metadata file that describes the log. Restore uses that file to restore the log. A directory without the file is deleted as usual, and Apache Kafka
-// deletes the directory in either case.
+// The broker can retain the log of a deleted topic for a while so that the topic can be restored. The directory gets the usual -delete name, and a
+// description from which Restore restores the log. A directory without a description is deleted as usual, and Apache Kafka deletes it in either case.
 
 const (
 	// retainedPersistMs is how often the remaining retention time is persisted. After a restart, the countdown resumes from the persisted value.
@@ -33,11 +28,9 @@ const (
 	maxRetained = 20_000
 )
 
-// retainedMetadata is the content of sidecar.RetainedLog. Name is the name of the directory, or "" in files from earlier releases. A crash may leave the
-// file behind in a restored log, and Name prevents that file from applying to a later deletion.
+// retainedMetadata is the description of a retained log.
 type retainedMetadata struct {
 	RetainedLog
-	Name string `json:"name,omitempty"`
 	// Promised is retainedEntry.promised.
 	Promised bool `json:"promised,omitempty"`
 }
@@ -60,7 +53,7 @@ type retainedEntry struct {
 	heldUntilMs int64
 	persistedMs int64
 	detaching   bool // being restored or deleted, and about to leave Retained.byID
-	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in sidecar.RetainedLog.
+	// promised is true from Hold until ReleaseHolds, because a restored topic may rely on the log. promiseSaved is the value in the description.
 	promised, promiseSaved bool
 }
 
@@ -97,13 +90,12 @@ func (r *Retained) retain(e *logEntry, k RetainedLog, keepMs int64) (done bool, 
 	id, err := kafka.RandomUUID(r.o.Random)
 	name := dirName(e.partition, deleting, id)
 	if err == nil {
-		err = r.writeMetadata(retained, name, false)
+		err = r.closed(e).describe(name, retainedMetadata{RetainedLog: k}, false)
 	}
 	if err != nil {
 		r.o.Logger.Warn("cannot retain the log of a deleted topic", "partition", e.partition.String(), "error", err)
 		return true, r.logs.rename(e, deleting)
 	}
-	r.logs.carryImport(e)
 	if err := r.renameIn(e.parent, e.name, name); err != nil {
 		return true, err
 	}
@@ -145,34 +137,22 @@ func (r *Retained) closeLog(l *storage.Log, k *RetainedLog) bool {
 	return l.DirCreated()
 }
 
-// writeMetadata writes the metadata file of a retained log. name is the name that the directory has or is about to get. The file is guaranteed to
-// survive a power loss only if sync is true.
+// writeMetadata describes a retained log under the name that its directory has or is about to get.
 func (r *Retained) writeMetadata(k *retainedEntry, name string, sync bool) error {
-	store := r.sidecars(k.parent, k.name).StoreUnsynced
-	if sync {
-		store = r.sidecars(k.parent, k.name).Store
-	}
-	return store(sidecar.RetainedLog, retainedMetadata{k.RetainedLog, name, k.promised})
+	c := closedLog{fs: r.o.FS, path: r.o.FS.PathJoin(k.parent.Path, k.name), flushed: k.RecoveryPoint > 0}
+	return c.describe(name, retainedMetadata{k.RetainedLog, k.promised}, sync)
 }
 
-// readRetained reads the metadata file of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
+// readRetained reads the description of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
 func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
-	text, err := sidecar.Dir{FS: fs, Path: fs.PathJoin(logDir, name)}.Read(sidecar.RetainedLog)
-	// A failed write or a power loss can leave an empty file. It has no promise, because a promise is written atomically.
-	if errors.Is(err, iofs.ErrNotExist) || err == nil && len(text) == 0 {
-		return nil, nil
-	}
 	var note retainedMetadata
-	if err == nil {
-		err = textsum.Unmarshal(text, &note)
-	}
-	if err != nil || note.Name != "" && note.Name != name || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
+	if err := readDescription(fs, fs.PathJoin(logDir, name), &note); err != nil || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
 		return nil, err
 	}
 	return &note, nil
 }
 
-// RetainedIn lists the retained logs in a log directory that is not open. It omits a log whose metadata file is unreadable, which would become a stray.
+// RetainedIn lists the retained logs in a log directory that is not open. It omits a log whose description is unreadable, which would become a stray.
 func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
 	names, err := fs.List(logDir)
 	if err != nil {
@@ -189,28 +169,21 @@ func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
 	return logs, nil
 }
 
-// load registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its metadata file is unreadable,
+// load registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its description is unreadable,
 // a restored topic may rely on the log, so it becomes a stray.
 func (r *Retained) load(e *logEntry) error {
 	note, err := readRetained(r.o.FS, e.parent.Path, e.name)
 	if err != nil {
-		r.o.Logger.Warn("cannot read the metadata file of a retained log, renaming the log to a stray", "path", r.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
+		r.o.Logger.Warn("cannot read the description of a retained log, renaming the log to a stray", "path", r.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
 		return r.logs.Strays.addAtStartup(e, deletion.StrayUnknown)
 	}
 	if note == nil {
 		r.deleter.addDir(e.parent, e.name, 0, aging.ScaleMs(foundDelayMs))
 		return nil
 	}
-	if note.Promised { // A killed process may have replaced the file without an fsync of its name, and a repeated hold does not write it again.
-		if err := vfs.SyncDir(r.o.FS, r.o.FS.PathJoin(e.parent.Path, e.name)); err != nil {
-			return err
-		}
-	}
 	now := r.nowMs()
-	k := &retainedEntry{
-		RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, persistedMs: now, untilMs: now + note.LeftMs,
-		promised: note.Promised, promiseSaved: note.Promised,
-	}
+	// A killed process may have written a promise without an fsync, so it counts as saved only after the next sync.
+	k := &retainedEntry{RetainedLog: note.RetainedLog, parent: e.parent, name: e.name, persistedMs: now, untilMs: now + note.LeftMs, promised: note.Promised}
 	if k.promised {
 		k.heldUntilMs = now + holdMs // The restore request may still be under way.
 	}

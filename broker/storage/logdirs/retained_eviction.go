@@ -50,7 +50,7 @@ func (r *Retained) maintain() {
 	}
 }
 
-// needsSync reports whether the metadata file of a log is not durable or out of date. Once the budget that started at now is used up, a log that is not
+// needsSync reports whether the description of a log is not durable or out of date. Once the budget that started at now is used up, a log that is not
 // about to be restored waits for a later call.
 func (r *Retained) needsSync(k *retainedEntry, now int64) bool {
 	r.mu.RLock()
@@ -106,7 +106,7 @@ func (r *Retained) evictOne(k *retainedEntry) bool {
 	return true
 }
 
-// sync fsyncs the files of a retained log if they are not synced yet, and then durably updates its metadata file.
+// sync fsyncs the files of a retained log if they are not synced yet, and then durably updates its description.
 func (r *Retained) sync(k *retainedEntry, now int64) {
 	path := r.o.FS.PathJoin(k.parent.Path, k.name)
 	if !k.Synced {
@@ -136,7 +136,7 @@ func (r *Retained) sync(k *retainedEntry, now int64) {
 	r.mu.Unlock()
 	if err := r.writeMetadata(&noted, noted.name, true); err != nil {
 		r.checkFsync(k.parent, err)
-		r.o.Logger.Debug("cannot write the metadata file of a retained log", "path", path, "error", err)
+		r.o.Logger.Debug("cannot write the description of a retained log", "path", path, "error", err)
 		return
 	}
 	r.mu.Lock()

@@ -2,7 +2,6 @@ package logdirs
 
 import (
 	"bytes"
-	"encoding/json"
 	"strings"
 	"syscall"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage/internal/storagetest"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -75,16 +73,8 @@ func TestTwoRetainedLogsOfAPartition(t *testing.T) {
 	for i, dir := range o.Directories {
 		name := dirName(part("t", 0), deleting, kafka.UUID{byte(i)})
 		kept := RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, PartitionEpoch: kafka.PartitionEpoch(5 - i), LeftMs: 1 << 40}
-		text, err := json.Marshal(retainedMetadata{RetainedLog: kept, Name: name})
-		if err == nil {
-			err = mem.MkdirAll(mem.PathJoin(dir.Path, name), 0o755)
-		}
-		if err == nil {
-			err = vfs.Replace(mem, mem.PathJoin(dir.Path, name, sidecar.RetainedLog.Name), text)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := closedLog{fs: mem, path: mem.PathJoin(dir.Path, name)}
+		mustSucceed(t, mem.MkdirAll(c.path, 0o755), c.describe(name, retainedMetadata{RetainedLog: kept}, true))
 	}
 	d := mustOpenDirs(t, o)
 	if kept := d.Retained.List(); len(kept) != 1 || kept[0].PartitionEpoch != 5 || len(d.deleter.pending) != 1 ||
@@ -117,19 +107,21 @@ func TestHeldLogsAreNotEvicted(t *testing.T) {
 	}
 }
 
-// slowRenameFS is a file system with slow renames.
-type slowRenameFS struct{ vfs.FS }
+// slowRetainedFS is a file system on which the description of a retained log is slow to write.
+type slowRetainedFS struct{ vfs.FS }
 
-func (s slowRenameFS) Rename(from, to string) error {
-	time.Sleep(50 * time.Millisecond)
-	return s.FS.Rename(from, to)
+func (s slowRetainedFS) OpenReadWrite(name string, category pebblevfs.DiskWriteCategory, opts ...pebblevfs.OpenOption) (vfs.File, error) {
+	if strings.Contains(name, "-delete/") {
+		time.Sleep(25 * time.Millisecond)
+	}
+	return s.FS.OpenReadWrite(name, category, opts...)
 }
 
 // TestManyRetainedLogs checks that retained logs are synced gradually, except for held logs, which are synced immediately.
 func TestManyRetainedLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 40
-		d := mustOpenDirs(t, dirsOptions(t, slowRenameFS{pebblevfs.NewMem()}, "/a"))
+		d := mustOpenDirs(t, dirsOptions(t, slowRetainedFS{pebblevfs.NewMem()}, "/a"))
 		for i := range partitions {
 			appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 			if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partition: kafka.PartitionID(i), Partitions: partitions}); err != nil {

@@ -219,7 +219,7 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 		err = errors.Join(err, d.writeCheckpoint(dir, name, false))
 	}
 	err = errors.Join(err, d.checkCheckpoints(dir))
-	var idErr error // The inventory or kvorum-deleted still has these IDs, so this error does not prevent a clean shutdown.
+	var idErr error // The journal or a description still has these IDs, so this error does not prevent a clean shutdown.
 	if dir.inventory != nil {
 		idErr = d.settleClosedTopicIDs(dir, all)
 		if clean { // Every log with a segment file has been flushed.

@@ -67,7 +67,7 @@ func RemoveDeleted(fs vfs.FS, path string, logger *slog.Logger) error {
 		dir := fs.PathJoin(path, name)
 		switch note, unreadable := readRetained(fs, path, name); {
 		case unreadable != nil:
-			logger.Warn("cannot free the disk space of a deleted log whose metadata file is unreadable", "path", dir, "error", unreadable, "remedy", remedy)
+			logger.Warn("cannot free the disk space of a deleted log whose description is unreadable", "path", dir, "error", unreadable, "remedy", remedy)
 		case !deletion.MayRemoveRetained(note != nil && note.Promised):
 			logger.Warn("cannot free the disk space of a deleted log that is held for a restore", "path", dir, "remedy", remedy)
 		default:

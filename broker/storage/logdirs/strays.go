@@ -14,7 +14,6 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/setaside"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 )
 
@@ -36,10 +35,10 @@ const strayIDBytes = 8
 // ErrNoStray is returned for a stray that does not exist, or that is being removed or adopted.
 var ErrNoStray = errors.New("stray log not found")
 
-// strayMetadata is the content of sidecar.StrayLog. It has what the log directory's checkpoints had, because they drop a partition that becomes a stray.
+// strayMetadata is the description of a stray. It has what the log directory's checkpoints had, because they drop a partition that becomes a stray.
 type strayMetadata struct {
-	// Name is the name of the directory. A file with another name is left from an earlier time as a stray.
-	Name string `json:"name"`
+	// Name is the name of the directory.
+	Name string `json:"-"`
 	// Topic is the topic's full name, which the directory's name may truncate.
 	Topic         string               `json:"topic"`
 	Reason        deletion.StrayReason `json:"reason"`
@@ -65,7 +64,7 @@ type strayEntry struct {
 
 func (st *Strays) path(s *strayEntry) string { return st.o.FS.PathJoin(s.parent.Path, s.Name) }
 
-// writeDescription writes the description of a log whose directory is about to get a stray's name. Without an fsync or disk space the file may be lost,
+// writeDescription writes the description of a log whose directory is about to get a stray's name. Without an fsync or disk space it may be lost,
 // which only makes the broker keep the stray for an operator. e.mu must be held.
 func (st *Strays) writeDescription(e *logEntry, name string) strayMetadata {
 	m := strayMetadata{
@@ -80,7 +79,8 @@ func (st *Strays) writeDescription(e *logEntry, name string) strayMetadata {
 	} else if e.incomplete {
 		m.Reason = deletion.StrayIncomplete
 	}
-	if err := st.sidecars(e.parent, e.name).StoreUnsynced(sidecar.StrayLog, m); err != nil {
+	if err := st.closed(e).describe(name, m, false); err != nil {
+		st.checkFsync(e.parent, err)
 		st.o.Logger.Warn("cannot write the description of a stray log", "partition", e.partition.String(), "error", err)
 	}
 	return m
@@ -89,8 +89,8 @@ func (st *Strays) writeDescription(e *logEntry, name string) strayMetadata {
 // load registers a stray that was found at startup.
 func (st *Strays) load(e *logEntry) {
 	path := st.o.FS.PathJoin(e.parent.Path, e.name)
-	var m strayMetadata
-	if st.sidecars(e.parent, e.name).Load(sidecar.StrayLog, &m) != nil || m.Name != e.name {
+	m := strayMetadata{Name: e.name}
+	if readDescription(st.o.FS, path, &m) != nil || m.Topic == "" {
 		m = strayMetadata{Name: e.name, Topic: e.partition.Topic, Reason: deletion.StrayUnknown, HighWatermark: kafka.NoOffset}
 		if info, err := st.o.FS.Stat(path); err == nil {
 			m.CreatedMs = info.ModTime().UnixMilli()
@@ -109,7 +109,7 @@ func (st *Strays) addAtStartup(e *logEntry, reason deletion.StrayReason) error {
 	}
 	m := strayMetadata{Name: dirName(e.partition, stray, id), Topic: e.partition.Topic, Reason: reason, CreatedMs: st.wallMs(), HighWatermark: kafka.NoOffset}
 	path := st.o.FS.PathJoin(e.parent.Path, e.name)
-	_ = st.sidecars(e.parent, e.name).StoreUnsynced(sidecar.StrayLog, m) // see writeDescription
+	_ = closedLog{fs: st.o.FS, path: path, foreign: e.foreign}.describe(m.Name, m, false) // see writeDescription
 	if err := st.o.FS.Rename(path, st.o.FS.PathJoin(e.parent.Path, m.Name)); err != nil {
 		return fmt.Errorf("rename %s to a stray: %w", path, err)
 	}
@@ -252,7 +252,7 @@ func (st *Strays) update(s *strayEntry, change func(*strayMetadata)) error {
 	}
 	m := s.strayMetadata
 	change(&m)
-	if err := st.sidecars(s.parent, s.Name).Store(sidecar.StrayLog, m); err != nil {
+	if err := (closedLog{fs: st.o.FS, path: st.path(s), flushed: s.RecoveryPoint > 0}).describe(s.Name, m, true); err != nil {
 		st.checkFsync(s.parent, err)
 		return fmt.Errorf("update the description of %s: %w", st.path(s), err)
 	}

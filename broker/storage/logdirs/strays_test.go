@@ -5,13 +5,11 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -119,7 +117,7 @@ func TestDoubtfulDirectoriesBecomeStraysAtStartup(t *testing.T) {
 	for _, path := range []string{"/a/f-0.01-future", "/b/f-0.02-future", "/a/r-0.03-delete", "/a/s-0.04-stray"} {
 		mustSucceed(t, mem.MkdirAll(path, 0o755))
 	}
-	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/"+sidecar.RetainedLog.Name, []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
+	mustSucceed(t, vfs.Replace(mem, "/a/r-0.03-delete/kvorum-deleted", []byte(`{"topic":`)), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
 	d := reopen(t, mustOpenDirs(t, o))
 	all := d.Strays.Inspect()
 	if len(all) != 3 || all[0].Stray.Reason != deletion.StrayFuture || all[1].Topic != "r" || all[2].Stray.Reason != deletion.StrayUnknown {
@@ -191,20 +189,58 @@ func TestOutdatedPurgeSparesALaterDeletion(t *testing.T) {
 	}
 }
 
-func TestFailedWriteLeavesNoMetadataFile(t *testing.T) {
-	mem := pebblevfs.NewMem()
-	full := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, sidecar.RetainedLog.Name) {
-			return syscall.ENOSPC
+// A description must not turn a manifest that is missing or corrupt into one that the log trusts.
+func TestDescriptionDoesNotHideALostManifest(t *testing.T) {
+	for _, content := range []string{"", strings.Repeat("x", 50)} {
+		mem := pebblevfs.NewMem()
+		o := dirsOptions(t, mem, "/a")
+		d := mustOpenDirs(t, o)
+		appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
+		mustSucceed(t, d.Close(1), vfs.Replace(mem, "/a/t-0/"+sidecar.Manifest.Name, []byte(content)))
+		d = mustOpenDirs(t, o)
+		mustSucceed(t, d.Stray(part("t", 0)))
+		a := onlyStray(t, reopen(t, d))
+		if err := storage.CheckStraySegments(mem, a.Path); err == nil || a.Stray.Reason != deletion.StrayUnassigned {
+			t.Errorf("got the reason %v, and the check returns %v", a.Stray.Reason, err)
 		}
-		return nil
-	}))
-	d := mustOpenDirs(t, dirsOptions(t, full, "/a"))
-	if err := d.sidecars(d.dirs[0], "").StoreUnsynced(sidecar.RetainedLog, retainedMetadata{}); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("got %v, want ENOSPC", err)
 	}
-	if _, err := mem.Stat("/a/" + sidecar.RetainedLog.Name); err == nil {
-		t.Error("the file remains")
+}
+
+// An earlier description lacks the promise, so the log must not expire on it.
+func TestRetainedLogWithACorruptDescriptionBecomesAStray(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, mem, "/a")
+	d := mustOpenDirs(t, o)
+	appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+	d.Retained.Hold(topicA)
+	d.Retained.maintain()
+	path := "/a/" + d.Retained.byID[retainedID{topicA, 0}].name + "/" + sidecar.Manifest.Name
+	text, err := vfs.ReadStart(mem, path, 1<<20)
+	mustSucceed(t, err, d.Close(1), vfs.Replace(mem, path, bytes.Replace(text, []byte("promised"), []byte("promiset"), 1)))
+	if d = mustOpenDirs(t, o); len(d.Retained.List()) != 0 || onlyStray(t, d).Stray.Reason != deletion.StrayUnknown {
+		t.Errorf("got the retained logs %+v", d.Retained.List())
+	}
+}
+
+func TestDescriptionsOfAnEarlierReleaseAreImported(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	retained := `{"topic":"r","topic_id":"` + topicA.String() + `","partitions":2,"left_ms":9000000,"name":"r-0.01-delete"}`
+	for path, text := range map[string]string{
+		"/a/r-0.01-delete/kvorum-deleted": retained, "/a/r-1.02-delete/kvorum-deleted": strings.Replace(retained, `"partitions"`, `"partition":1,"partitions"`, 1),
+		"/a/s-0.03-stray/kvorum-stray": `{"name":"s-0.03-stray","topic":"s","high_watermark":7,"unique":true}`,
+	} {
+		mustSucceed(t, mem.MkdirAll(mem.PathDir(path), 0o755), vfs.Replace(mem, path, []byte(sealed(text))))
+	}
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	d.Retained.Hold(topicA)
+	d.Retained.maintain()
+	d = reopen(t, d)
+	if k := d.Retained.byID[retainedID{topicA, 0}]; len(d.Retained.byID) != 1 || k == nil || !k.promised {
+		t.Errorf("got the retained logs %+v, want the one whose file has its name, with the later promise", d.Retained.List())
+	}
+	if all := d.Strays.List(); len(all) != 1 || all[0].HighWatermark != 7 || !all[0].Stray.Unique {
+		t.Errorf("got the strays %+v", all)
 	}
 }
 
@@ -213,7 +249,7 @@ func TestRemoveDeletedLogsWhatItSkips(t *testing.T) {
 	files := map[string]string{"empty": "", "corrupt": "{", "held": `{"topic_id":"` + topicA.String() + `","promised":true}`}
 	for topic, text := range files {
 		dir := "/a/" + topic + "-0.01-delete"
-		mustSucceed(t, mem.MkdirAll(dir, 0o755), vfs.Replace(mem, dir+"/"+sidecar.RetainedLog.Name, []byte(text)))
+		mustSucceed(t, mem.MkdirAll(dir, 0o755), vfs.Replace(mem, dir+"/kvorum-deleted", []byte(text)))
 	}
 	var logged bytes.Buffer
 	mustSucceed(t, RemoveDeleted(mem, "/a", slog.New(slog.NewTextHandler(&logged, nil))))

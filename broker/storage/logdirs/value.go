@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// value is the sidecar.Value of a log directory.
+// value is a sidecar.Value or sidecar.Table of a log directory.
 type value struct {
 	journal.Value
 	env *environment
@@ -26,15 +26,24 @@ func (env *environment) valueIn(dir *directory, key sidecar.Key) value {
 
 // Store implements sidecar.Value.
 func (v value) Store(content any) error {
+	return v.write(func() error { return v.Value.Store(content) })
+}
+
+// StoreRows implements sidecar.Table.
+func (v value) StoreRows(rows map[string]string) error {
+	return v.write(func() error { return v.Value.StoreRows(rows) })
+}
+
+func (v value) write(store func() error) error {
 	err := v.dir.offline()
 	switch {
 	case err != nil:
 	case !v.dir.takenOver.Load(): // The next start would import the files of an earlier release again, and so undo the change.
 		err = errors.New("the disk is too full to import the directory")
 	default:
-		if err = v.Value.Store(content); vfs.NoSpace(err) && v.dir.disk != nil {
+		if err = store(); vfs.NoSpace(err) && v.dir.disk != nil {
 			v.dir.disk.Refresh() // This releases the reserve.
-			err = v.Value.Store(content)
+			err = store()
 		}
 		v.env.checkFsync(v.dir, err)
 	}
@@ -57,6 +66,23 @@ func (d *Dirs) Values(key sidecar.Key) (all []sidecar.Value) {
 	return all
 }
 
+// Table returns a table in the journal of the first online log directory.
+func (d *Dirs) Table(key sidecar.Key) sidecar.Table { return d.valueIn(d.firstOnline(), key) }
+
+// firstOnline returns the first online directory, or an offline one if there is none.
+func (d *Dirs) firstOnline() *directory {
+	return d.dirs[max(0, slices.IndexFunc(d.dirs, func(dir *directory) bool { return dir.offline() == nil }))]
+}
+
+// ValueIn decodes a value of a log directory that need not be open, and changes nothing if there is none.
+func ValueIn(fs vfs.FS, logDir string, key sidecar.Key, into any) error {
+	j, err := journal.Read(fs, logDir)
+	if err != nil {
+		return err
+	}
+	return journal.Value{Journal: j, Key: key}.Load(into)
+}
+
 // endIncarnation keeps the broker from resuming its incarnation if a journal has lost its values, because its leaders then do not know which replicas they
 // must wait for. It must precede the first write of the journal, which removes the evidence.
 func (d *Dirs) endIncarnation(dir *directory) error {
@@ -73,15 +99,14 @@ func (d *Dirs) endIncarnation(dir *directory) error {
 func (d *Dirs) ImportMetadataDir(path string) error {
 	names, err := d.o.FS.List(path)
 	names = slices.DeleteFunc(names, func(name string) bool { return !importer.ObsoleteInMetadataDir(name) })
-	first := slices.IndexFunc(d.dirs, func(dir *directory) bool { return dir.offline() == nil })
-	if err != nil || len(names) == 0 || first < 0 {
+	dir := d.firstOnline()
+	if err != nil || len(names) == 0 || dir.offline() != nil {
 		return err
 	}
 	values, unreadable := importer.ReadBrokerValues(d.o.FS, path)
 	if len(unreadable) > 0 {
 		d.o.Logger.Warn("ignoring unreadable files of an earlier release", "path", path, "values", unreadable)
 	}
-	dir := d.dirs[first]
 	dir.journal.Import(values)
 	d.journalWritten(dir, dir.journal.Rewrite()) // The loss of these values is harmless, so a full disk does not stop the broker.
 	for _, name := range names {

@@ -3,6 +3,8 @@ package logdirs
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"hash/crc32"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -51,11 +53,15 @@ func canResume(fs vfs.FS) bool {
 func TestImportOfValuesSurvivesACrashAtEveryOperation(t *testing.T) {
 	const purges, ages = `[{"topic_id":"oapJ-ZjVT2CS8i1wBqAv2Q","metadata_offset":7}]`, `{"0123456789abcdef":5}`
 	const topics = `{"oapJ-ZjVT2CS8i1wBqAv2Q":{"left_ms":9,"witnessed":true}}`
+	const scrubbed = `{"topic_id":"oapJ-ZjVT2CS8i1wBqAv2Q","partition":1,"since_ms":5}`
 	for _, metadata := range []string{"/a", "/m"} {
 		mem := diskWith(t, map[string]string{
 			"/a/kvorum-purged-topics": sealed(purges), "/a/kvorum-set-aside-ages": ages, "/a/kvorum-isr-journal": sealed("0\n1\n" + proposal + "\n"),
 			metadata + "/kvorum-producer-ids":          "version=1\nfirst=7000\nend=8000\ncrc=a2832fb5\n",
 			metadata + "/kvorum-remote-deleted-topics": sealed(`{"version":1,"topics":` + topics + "}"),
+			metadata + "/kvorum-scrub-state": fmt.Sprintf(`{"version":1,"crc":%d,"replicas":[%s]}`,
+				crc32.Checksum([]byte("["+scrubbed+"]"), crc32.MakeTable(crc32.Castagnoli)), scrubbed),
+			"/a/kvorum-metadata-mark": "{\n  \"instance\": 9223372036854775809\n}\n",
 		})
 		start := func(fs vfs.FS) *Dirs {
 			d := mustOpenDirs(t, dirsOptions(t, fs, "/a"))
@@ -68,11 +74,14 @@ func TestImportOfValuesSurvivesACrashAtEveryOperation(t *testing.T) {
 			d := start(image)
 			for key, want := range map[sidecar.Key]string{
 				sidecar.PurgedTopics: purges, sidecar.SetAsideAges: ages, sidecar.ISRJournal: `["` + proposal + `"]`,
-				sidecar.ProducerIDs: `{"end":8000,"first":7000}`, sidecar.DeletedTieredTopics: topics,
+				sidecar.ProducerIDs: `{"end":8000,"first":7000}`, sidecar.DeletedTieredTopics: topics, sidecar.MetadataMark: `{"instance":9223372036854775809}`,
 			} {
 				if got := storedValue(t, d, key); got != want {
 					t.Fatalf("crash %d: got %s for %s, want %s", i, got, key, want)
 				}
+			}
+			if rows, lost := d.Table(sidecar.ScrubState).Rows(); lost || !slices.Equal(rows, []string{scrubbed}) {
+				t.Fatalf("crash %d: got the scrub state %q, lost: %t", i, rows, lost)
 			}
 			names := slices.Concat(storagetest.ListAll(t, image, "/a"), storagetest.ListAll(t, image, "/m"))
 			if slices.ContainsFunc(names, importer.ObsoleteInLogDir) || slices.ContainsFunc(names, importer.ObsoleteInMetadataDir) || !canResume(image) {
@@ -119,11 +128,42 @@ func TestDamagedJournalNeverYieldsAnEarlierValue(t *testing.T) {
 				images = append(images, disk.Images...)
 			}
 			for _, image := range images {
-				if got := storedValue(t, mustOpenDirs(t, dirsOptions(t, image, "/a")), sidecar.ISRJournal); got != "" || canResume(image) {
+				got := storedValue(t, mustOpenDirs(t, dirsOptions(t, image, "/a")), sidecar.ISRJournal)
+				if onlyStamp := kind == 0 && at <= bytes.IndexByte(intact, '\n'); onlyStamp && got == "2" {
+					continue
+				}
+				if got != "" || canResume(image) {
 					t.Fatalf("damage %d at byte %d: got the value %q, or the broker can resume", kind, at, got)
 				}
 			}
 		}
+	}
+}
+
+// A journal grows with the number of partitions, and a value must cost only what it changes.
+func TestStoreWritesOnlyWhatHasChanged(t *testing.T) {
+	const path = "/a/kvorum-journal"
+	mem, rows := diskWith(t, nil), map[string]string{}
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	edits := func() []byte {
+		text, err := logfile.Read(mem, path)
+		mustSucceed(t, err)
+		_, text, _ = bytes.Cut(bytes.TrimRight(text, "\x00"), []byte("\n"))
+		return text
+	}
+	for i := range 1000 {
+		rows[fmt.Sprint(i)] = "{}"
+	}
+	mustSucceed(t, d.Table(sidecar.ScrubState).StoreRows(rows))
+	before := edits()
+	delete(rows, "7")
+	mustSucceed(t, d.Table(sidecar.ScrubState).StoreRows(rows), d.Value("/a", sidecar.ISRJournal).Store(1))
+	if added, appended := bytes.CutPrefix(edits(), before); !appended || bytes.Count(added, []byte("\n")) != 2 {
+		t.Errorf("got %d bytes of new edits, appended: %t", len(added), appended)
+	}
+	d = mustOpenDirs(t, dirsOptions(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/a"))
+	if got, lost := d.Table(sidecar.ScrubState).Rows(); len(got) != 999 || lost {
+		t.Errorf("got %d rows after a power loss, lost: %t", len(got), lost)
 	}
 }
 

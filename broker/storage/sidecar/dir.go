@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 
-	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/vfs"
 )
@@ -48,37 +47,6 @@ func (d Dir) Replace(f *File, data []byte) error {
 	err := vfs.Replace(d.FS, d.At(f.Name), data)
 	if err != nil {
 		_ = d.Remove(vfs.Temporary(f.Name)) // It would use space on a disk that may be full. The next write replaces a leftover.
-	}
-	return err
-}
-
-// Load decodes a SealedJSON file. If the file is missing, the error wraps fs.ErrNotExist.
-func (d Dir) Load(f *File, into any) error {
-	text, err := d.Read(f)
-	if err != nil {
-		return err
-	}
-	return textsum.Unmarshal(text, into)
-}
-
-// Store atomically and durably replaces a SealedJSON file.
-func (d Dir) Store(f *File, content any) error {
-	text, err := textsum.Marshal(content)
-	if err != nil {
-		return err
-	}
-	return d.Replace(f, text)
-}
-
-// StoreUnsynced writes a SealedJSON file in place and without an fsync, for an owner that writes thousands of them in a row. A power loss can leave the
-// file missing or empty.
-func (d Dir) StoreUnsynced(f *File, content any) error {
-	text, err := textsum.Marshal(content)
-	if err != nil {
-		return err
-	}
-	if err = logfile.Write(d.FS, d.At(f.Name), text); err != nil {
-		_ = d.Remove(f.Name) // A partial file would count as corrupt.
 	}
 	return err
 }

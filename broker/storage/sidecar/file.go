@@ -1,16 +1,13 @@
 // Package sidecar defines the files that kvorum adds to Apache Kafka's directory layout, and reads and writes them.
 //
 // The table in table.go has one entry for each kind of file. It states who owns the file, how the file is written, and what happens if the file is missing,
-// is corrupt, or meets another program. The owner decides when to write the file and what it means. This package supplies the name, the size limit, the
-// checksum trailer and the atomic write.
+// is corrupt, or meets another program. The owner decides when to write the file and what it means. This package supplies the name, the size limit and
+// the atomic write.
 package sidecar
 
 import (
-	"encoding/json"
-	"errors"
 	"strings"
 
-	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 )
@@ -39,8 +36,6 @@ type Place string
 const (
 	Anywhere      Place = "Any directory"
 	InPartition   Place = "Partition directory"
-	InDeleted     Place = "Directory of a deleted topic's partition"
-	InStray       Place = "Directory of a stray log"
 	InLogDir      Place = "Log directory"
 	InMetadataDir Place = "Metadata log directory"
 )
@@ -53,8 +48,6 @@ const (
 	// EditLog is the format of package editlog.
 	EditLog Format = "Checksummed edits"
 	Empty   Format = "Empty"
-	// SealedJSON ends with the trailer of package textsum.
-	SealedJSON Format = "JSON with a trailer"
 	// Checked is a format of the owner's that includes checksums, and Unchecked is one without.
 	Checked   Format = "Own format with checksums"
 	Unchecked Format = "No checksum"
@@ -65,11 +58,10 @@ type Write string
 
 // The ways to write a file.
 const (
-	Created     Write = "Created"
-	Renamed     Write = "Renamed"
-	Replaced    Write = "Replaced atomically"
-	Overwritten Write = "Written without an fsync, or replaced atomically"
-	Appended    Write = "Appended to, and replaced atomically"
+	Created  Write = "Created"
+	Renamed  Write = "Renamed"
+	Replaced Write = "Replaced atomically"
+	Appended Write = "Appended to, and replaced atomically"
 )
 
 // Others is what Apache Kafka and the releases that predate a file do with it.
@@ -110,18 +102,3 @@ func (f *File) Matches(name string) bool {
 
 // Suffix returns the part of the name after the asterisk. f.Name must start with the asterisk.
 func (f *File) Suffix() string { return strings.TrimPrefix(f.Name, "*") }
-
-// errMalformed means that a file without a trailer does not have the structure of its format, as after a truncation.
-var errMalformed = errors.New("file is corrupt")
-
-// Sealed reports whether Check applies to the file.
-func (f *File) Sealed() bool { return f.Format == SealedJSON }
-
-// Check returns an error if the content of a sealed file is corrupt. Earlier releases write no trailer, so it also checks the structure.
-func (f *File) Check(data []byte) error {
-	_, err := textsum.Check(data)
-	if err == nil && !json.Valid(data) {
-		return errMalformed
-	}
-	return err
-}

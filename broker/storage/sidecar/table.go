@@ -33,26 +33,16 @@ var Temporary = define(File{
 var (
 	Manifest = define(File{
 		Name: "kvorum-manifest", Place: InPartition, Owner: "broker/storage", Format: EditLog, Write: Appended,
-		Purpose: "The state of the log: its segments and their checksums, its start offset with the proofs, its legal gaps and its corrupt ranges.",
-		IfLost:  "The broker reads the batch headers, and writes a new manifest. If the offsets have a gap, the replica is incomplete, and is fetched again.",
-		Others:  Ignore,
+		Purpose: "The state of the log: its segments and their checksums, its start offset with the proofs, its legal gaps and its corrupt ranges. " +
+			"It also describes a retained log or a stray.",
+		IfLost: "The broker reads the batch headers, and writes a new manifest. If the offsets have a gap, the replica is incomplete, and is fetched again. " +
+			"A stray gets the reason `unknown`. A retained log becomes a stray if the file is corrupt, and is deleted if the file is missing.",
+		Others: Ignore,
 	})
 	ProducerHistory = define(File{
 		Name: "*.batches", Place: InPartition, Owner: "broker/storage", Format: Checked, Write: Created,
 		Purpose: "The last five batches of each producer in a producer snapshot.",
 		IfLost:  "The broker reads the batch headers before the snapshot. A retry of an older batch can fail with OUT_OF_ORDER_SEQUENCE_NUMBER.",
-		Others:  Ignore,
-	})
-	RetainedLog = define(File{
-		Name: "kvorum-deleted", Place: InDeleted, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Overwritten, MaxBytes: 1 << 20,
-		Purpose: "What a restore of the deleted topic needs, and the remaining restore window.",
-		IfLost:  "If the file is missing or empty, the directory is deleted. If it is corrupt, the directory becomes a stray log.",
-		Others:  Ignore,
-	})
-	StrayLog = define(File{
-		Name: "kvorum-stray", Place: InStray, Owner: "broker/storage/logdirs", Format: SealedJSON, Write: Overwritten, MaxBytes: 4096,
-		Purpose: "Why the log became a stray, and its offsets at that time.",
-		IfLost:  "The log remains a stray, with the reason `unknown`. Its checkpointed offsets, its comparison with the leader and a pending adoption are lost.",
 		Others:  Ignore,
 	})
 )
@@ -103,22 +93,10 @@ var (
 		IfLost:  "The node creates the file again at its next start, if enough space is free. Until then, `kvorum.disk.min.free.bytes` is not enforced.",
 		Others:  Ignore,
 	})
-	MetadataMark = define(File{
-		Name: "kvorum-metadata-mark", Place: InLogDir, Owner: "node", Format: Checked, Write: Replaced,
-		Purpose: "An offset up to which the metadata log of a combined node was durable.",
-		IfLost:  "Unless another directory has the mark, a metadata log that was restored from an old copy goes undetected.",
-		Others:  Ignore,
-	})
 )
 
 // The files that a broker has once, in its metadata.log.dir.
 var (
-	ScrubState = define(File{
-		Name: "kvorum-scrub-state", Place: InMetadataDir, Owner: "broker/scrub", Format: Checked, Write: Replaced, MaxBytes: 256 << 20,
-		Purpose: "The progress of the scrubber, and the mismatches that it has found.",
-		IfLost:  "The broker scrubs all replicas again: immediately if the file is corrupt, and after about an hour if it is missing.",
-		Others:  Ignore,
-	})
 	// The catalog's files are not in a directory of their own, because Apache Kafka fails to start if a log directory contains an unknown directory. The number
 	// follows a dot, because a broker takes any name that ends with a dash and a number for a partition.
 	RemoteCatalog = define(File{
@@ -127,16 +105,10 @@ var (
 		IfLost:  "The broker reads that partition from offset 0.",
 		Others:  Ignore,
 	})
-	Restoring = define(File{
-		Name: "kvorum-restoring", Place: InMetadataDir, Owner: "broker/remote/restore", Format: Unchecked, Write: Replaced,
-		Purpose: "A restore from a backup is incomplete, so the node must not start.",
-		IfLost:  "The node can start with a part of the restored files.",
-		Others:  Ignore,
-	})
 	Restored = define(File{
 		Name: "kvorum-restored", Place: InMetadataDir, Owner: "broker/remote/restore", Format: Unchecked, Write: Replaced,
-		Purpose: "The node was restored from a backup.",
-		IfLost:  "The metadata and the remote segment catalog also show that the cluster was restored.",
+		Purpose: "The node was restored from a backup, or must not start because that restore is incomplete.",
+		IfLost:  "After an incomplete restore, the node can start with a part of the files. A complete one also shows in the metadata and the remote segment catalog.",
 		Others:  Ignore,
 	})
 )

@@ -10,7 +10,12 @@ const (
 	ISRJournal          Key = "isr"
 	ProducerIDs         Key = "producer-ids"
 	DeletedTieredTopics Key = "remote-deleted-topics"
+	MetadataMark        Key = "metadata-mark"
+	ScrubState          Key = "scrub"
 )
+
+// Row returns the key of one row of a Table.
+func (k Key) Row(name string) Key { return k + "/" + Key(name) }
 
 // Value is a JSON document that its owner keeps in the journal of one log directory. A damaged journal loses the value, and never yields an earlier one.
 type Value interface {
@@ -18,4 +23,12 @@ type Value interface {
 	Load(into any) error
 	// Store atomically and durably replaces the value. After an error, either value may be durable. Calls must not overlap.
 	Store(content any) error
+}
+
+// Table is like Value for a large set of JSON documents, of which few change at a time.
+type Table interface {
+	// Rows returns the documents in no particular order, and whether a damaged journal may have lost any. It does no I/O.
+	Rows() (rows []string, lost bool)
+	// StoreRows durably replaces the documents, and writes only those that have changed. After an error, any of them may be durable. Calls must not overlap.
+	StoreRows(byName map[string]string) error
 }

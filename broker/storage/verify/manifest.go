@@ -43,13 +43,13 @@ func (d *LogDir) Files() ([]Defect, error) {
 	}
 	slices.Sort(names)
 	v := &verifier{fs: fs, dir: dir}
-	marked := slices.ContainsFunc(names, sidecar.ReleaseMark.Matches)
-	if j := d.journal; j.Condition == editlog.Damaged || j.Condition == editlog.Absent && marked && !j.Foreign {
-		v.found(sidecar.Journal.Name, 0, kafka.NoOffset, errors.New("file is missing or corrupt"))
-	}
-	later, err := journal.Read(fs, dir) // A running broker removes a log from the journal before it renames the directory.
+	later, err := journal.Read(fs, dir) // A running broker writes the journal, and removes a log from it before it renames the directory.
 	if err != nil {
 		return nil, err
+	}
+	marked := slices.ContainsFunc(names, sidecar.ReleaseMark.Matches)
+	if j := later; j.Condition == editlog.Damaged && d.journal.Condition == editlog.Damaged || j.Condition == editlog.Absent && marked && !j.Foreign {
+		v.found(sidecar.Journal.Name, 0, kafka.NoOffset, errors.New("file is missing or corrupt"))
 	}
 	for _, name := range slices.Sorted(slices.Values(d.journal.Logs())) {
 		_, listed := later.Log(name)
@@ -64,31 +64,35 @@ func (d *LogDir) Files() ([]Defect, error) {
 		}
 	}
 	v.unexplained(names)
-	for _, f := range sidecar.All {
-		if err := v.sealed(names, f); err != nil {
-			return nil, err
+	for _, name := range names {
+		if strings.HasSuffix(name, "-delete") || strings.HasSuffix(name, "-stray") {
+			if err := d.removedLog(v, name); err != nil && !errors.Is(err, os.ErrNotExist) { // A running broker may have removed the directory.
+				return nil, err
+			}
 		}
 	}
 	return v.report.Findings, nil
 }
 
-// sealed checks every instance of a file that has a checksum trailer, and is in the log directory or in the directory of a deleted or stray log.
-func (v *verifier) sealed(names []string, f *sidecar.File) error {
-	if !f.Sealed() {
-		return nil
+// removedLog checks the manifest of a deleted or stray log, which has its description.
+func (d *LogDir) removedLog(v *verifier, name string) error {
+	removed, _, err := d.newVerifier(d.fs.PathJoin(d.path, name), 0)
+	if err != nil {
+		return err
 	}
-	dirSuffix := map[sidecar.Place]string{sidecar.InDeleted: "-delete", sidecar.InStray: "-stray"}[f.Place]
-	for _, name := range names {
-		if dirSuffix != "" && strings.HasSuffix(name, dirSuffix) {
-			name = v.fs.PathJoin(name, f.Name)
-		} else if name != f.Name {
-			continue
-		}
-		if err := v.checkFile(name, f.Check); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return err
-		}
+	if removed.stillTrue(isLost) {
+		v.found(d.fs.PathJoin(name, sidecar.Manifest.Name), 0, kafka.NoOffset, errLostManifest)
+	} else if removed.manifest.Description(name) == importer.CorruptDescription {
+		v.found(name, 0, kafka.NoOffset, errors.New("the file in which an earlier release has described the log is corrupt"))
 	}
 	return nil
+}
+
+var errLostManifest = errors.New("file is missing, corrupt or older than the journal expects")
+
+func isLost(m *manifest.Manifest) bool {
+	origin, _ := m.Origin()
+	return origin == manifest.Lost
 }
 
 // newVerifier returns the verifier of a partition directory, and the sorted names of the directory's files.
@@ -147,8 +151,8 @@ func (v *verifier) partitionFiles(names []string) error {
 			v.found(name, 0, kafka.NoOffset, errors.New("file is missing"))
 		}
 	}
-	if v.stillTrue(func(m *manifest.Manifest) bool { origin, _ := m.Origin(); return origin == manifest.Lost }) {
-		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errors.New("file is missing, corrupt or older than the journal expects"))
+	if v.stillTrue(isLost) {
+		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errLostManifest)
 	}
 	for _, base := range v.manifest.All(manifest.Listed) {
 		name := logfile.Name(base, logfile.Log)

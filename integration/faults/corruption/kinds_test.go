@@ -71,8 +71,8 @@ var partitionKinds = []kind{
 	{name: "leader-epochs", pattern: "leader-epoch-checkpoint"},
 	{name: "topic-id", pattern: "partition.metadata", constant: true},
 	manifestKind,
-	{name: "retained-topic", pattern: "kvorum-deleted", topics: []string{retained}, constant: true},
-	{name: "stray-description", pattern: "kvorum-stray", topics: []string{stray}, constant: true},
+	{name: "retained-topic", pattern: manifestKind.pattern, topics: []string{retained}, constant: true},
+	{name: "stray-description", pattern: manifestKind.pattern, topics: []string{stray}, constant: true},
 }
 
 var unclean = []state{running, killed}
@@ -89,8 +89,7 @@ var brokerKinds = []kind{
 	journalKind,
 	releaseMarkKind,
 	{name: "incarnation", pattern: "kvorum-incarnation"},
-	{name: "metadata-mark", pattern: "kvorum-metadata-mark"},
-	{name: "scrub-state", pattern: "kvorum-scrub-state", change: (*nodeTest).scrub},
+	{name: "journal-with-scrub-state", pattern: journalKind.pattern, change: (*nodeTest).scrub},
 	{name: "write-ahead-log", pattern: walFiles, states: unclean, change: (*nodeTest).useWAL},
 }
 

@@ -179,7 +179,7 @@ func (x *partitionTest) prepare(cases []partitionCase) {
 		}
 		x.Must(x.ctx, "kvorum topic delete --yes "+retained)
 		x.report("setup", x.verify(to.partitions, func(p *partition) error {
-			v, err := readVersion(kind{pattern: "kvorum-deleted"}.find(p.dir(x.victim) + ".*-delete"))
+			v, err := readVersion(manifestKind.find(p.dir(x.victim) + ".*-delete"))
 			if err == nil && !bytes.Contains(v.data, []byte(`"synced":true`)) {
 				return fmt.Errorf("the retained log is not synced: %s", v.data)
 			}

@@ -49,6 +49,14 @@ func parseEdit(line []byte) (edit, bool) {
 	return edit{sequence, durable, fields[2], fields[3]}, badSequence == nil && badDurable == nil
 }
 
+// A file starts with a stamp, which is overwritten after each fsync with the last sequence number that it has covered. No later edit has to vouch for the last
+// ones, so damage to them cannot pass for a torn write. An invalid stamp may itself be a torn write, and only proves nothing.
+func stamp(durable uint64) []byte {
+	return edit{key: "durable", value: fmt.Sprintf("%020d", durable)}.appendTo(nil)
+}
+
+var stampBytes = len(stamp(0))
+
 func header(id ID) string { return fmt.Sprintf("%s %d", version, id) }
 
 // content is the fold of a file.
@@ -60,17 +68,20 @@ type content struct {
 	last  Position
 	end   int64
 	edits int
-	// durable is the highest sequence number that an edit shows to have been durable.
+	// durable is the highest sequence number that is known to have been durable.
 	durable uint64
 	// torn is true if something other than zeros follows end.
 	torn bool
 }
 
-// fold applies the edits of a file. An invalid edit is a torn write unless a later edit, or expected, shows that it had been durable.
+// fold applies the edits of a file. An invalid edit is a torn write unless the stamp, a later edit or expected shows that it had been durable.
 func fold(data []byte, expected Position) (content, error) {
-	c := content{entries: map[string]string{}}
+	c := content{entries: map[string]string{}, end: int64(min(stampBytes, len(data)))}
+	if e, valid := parseEdit(data[:c.end]); valid {
+		c.durable, _ = strconv.ParseUint(e.value, 10, 64)
+	}
 	var later []edit
-	for line := range bytes.Lines(bytes.TrimRight(data, "\x00")) {
+	for line := range bytes.Lines(bytes.TrimRight(data[c.end:], "\x00")) {
 		e, valid := parseEdit(line)
 		if valid {
 			c.durable = max(c.durable, e.durable)

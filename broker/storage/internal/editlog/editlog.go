@@ -68,6 +68,8 @@ type File struct {
 
 	mu      sync.Mutex
 	entries map[string]string
+	// live is about the size that the file has after a compaction.
+	live int64
 	// unsaved lists the keys that have changed, in the order of their first change. urgent has the same keys, and is false for the keys of hints.
 	unsaved []string
 	urgent  map[string]bool
@@ -86,7 +88,7 @@ func Read(fs vfs.FS, path string, expected Position, id ID) (*File, Condition, e
 		return nil, Absent, err
 	}
 	f := New(fs, path, id)
-	f.entries = c.entries
+	f.entries, f.live = c.entries, sizeOfAll(c.entries)
 	if c.condition != Intact {
 		f.outdated = c.condition == Damaged
 		return f, c.condition, nil
@@ -112,7 +114,7 @@ func read(fs vfs.FS, path string, expected Position) (_ content, size int64, _ e
 func (f *File) Reset(id ID, keep func(key string) bool) {
 	entries := f.entries
 	maps.DeleteFunc(entries, func(key, _ string) bool { return !keep(key) })
-	*f = File{fs: f.fs, path: f.path, last: Position{ID: id}, entries: entries, outdated: true}
+	*f = File{fs: f.fs, path: f.path, last: Position{ID: id}, entries: entries, live: sizeOfAll(entries), outdated: true}
 }
 
 // RequireSync makes the next Sync cover the edits that were read. A killed process may have left them in the page cache.
@@ -195,10 +197,27 @@ func (f *File) set(key, value string, urgent bool) {
 	if f.entries == nil {
 		f.entries = map[string]string{}
 	}
+	f.live += sizeOf(key, value) - sizeOf(key, f.entries[key])
 	if f.entries[key] = value; value == "" {
 		delete(f.entries, key)
 	}
 	f.markUnsaved(key, urgent)
+}
+
+// sizeOf returns about how many bytes the edit of an entry takes.
+func sizeOf(key, value string) int64 {
+	const framing = 24
+	if value == "" {
+		return 0
+	}
+	return int64(framing + len(key) + len(value))
+}
+
+func sizeOfAll(entries map[string]string) (sum int64) {
+	for key, value := range entries {
+		sum += sizeOf(key, value)
+	}
+	return sum
 }
 
 // Unsaved reports whether any changes have not been written.

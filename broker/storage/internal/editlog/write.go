@@ -14,8 +14,8 @@ const (
 	// padding is the least number of zeros that a file gets after its edits, and block is the unit in which it grows.
 	padding = 3 << 10
 	block   = 4 << 10
-	// slack is how many obsolete edits a file may have, beyond one per entry, before Sync compacts it.
-	slack = 256
+	// slack is how many bytes a file may have, beyond twice those of its entries, before Sync compacts it.
+	slack = 16 << 10
 )
 
 func paddedSize(end int64) int64 { return (end + padding + block - 1) / block * block }
@@ -29,7 +29,10 @@ func (f *File) Save() error {
 }
 
 // save implements Save. f.writing must be held.
-func (f *File) save() error {
+func (f *File) save() error { return f.write(false) }
+
+// write writes the changes. Unless all is true, it is no error that a full disk leaves hints unwritten. f.writing must be held.
+func (f *File) write(all bool) error {
 	if f.closed || f.failure != nil {
 		return f.failure
 	}
@@ -47,7 +50,7 @@ func (f *File) save() error {
 	switch {
 	case f.outdated:
 		return f.replace()
-	case err == nil, vfs.Exhausted(err) && len(left) > 0 && !left[0].urgent:
+	case err == nil, !all && vfs.Exhausted(err) && len(left) > 0 && !left[0].urgent:
 		return nil
 	}
 	return f.failed(err)
@@ -72,7 +75,7 @@ func (f *File) append(changes []change) (left []change, err error) {
 	sequence := f.last.Sequence
 	if f.edits == 0 {
 		sequence++
-		text = edit{sequence, 0, headerKey, header(f.last.ID)}.appendTo(text)
+		text = edit{sequence, 0, headerKey, header(f.last.ID)}.appendTo(stamp(0))
 	}
 	ends := make([]int, len(changes))
 	for i, c := range changes {
@@ -143,7 +146,7 @@ func (f *File) grow(file vfs.File, size int64) error {
 func (f *File) replace() error {
 	changes, entries := f.take(true)
 	last := f.last.Sequence + uint64(1+len(entries))
-	text := edit{f.last.Sequence + 1, last, headerKey, header(f.last.ID)}.appendTo(nil)
+	text := edit{f.last.Sequence + 1, last, headerKey, header(f.last.ID)}.appendTo(stamp(last))
 	for i, key := range slices.Sorted(maps.Keys(entries)) {
 		text = edit{f.last.Sequence + uint64(2+i), last, key, entries[key]}.appendTo(text)
 	}
@@ -183,9 +186,13 @@ func (f *File) Sync() error {
 		return f.failed(err)
 	}
 	f.writing.Unlock()
-	if err = vfs.SyncAndClose(file, f.path); err == nil && !named {
+	if err = vfs.SyncError(f.path, file.Sync()); err == nil && !named {
 		err = vfs.SyncDir(f.fs, f.fs.PathDir(f.path))
 	}
+	if err == nil {
+		_, _ = file.WriteAt(stamp(written), 0) // The edits are durable without it, and a full disk may reject it.
+	}
+	err = errors.Join(err, file.Close())
 	f.writing.Lock()
 	switch {
 	case f.closed && !vfs.SyncFailed(err): // The directory may have been renamed.
@@ -197,14 +204,46 @@ func (f *File) Sync() error {
 	return unsaved
 }
 
+// Store durably sets entries, or removes those with an empty value. It leaves the zeros of a full disk to other edits. After an error, the entries have their
+// previous values again, although some of the new ones may be durable. Calls for the same key must not overlap.
+func (f *File) Store(entries map[string]string) error {
+	previous := make(map[string]string, len(entries))
+	for key, value := range entries {
+		previous[key] = f.Get(key)
+		f.Hint(key, value)
+	}
+	f.writing.Lock()
+	err := f.write(true)
+	f.required = f.last.Sequence
+	f.writing.Unlock()
+	if err == nil {
+		err = f.Sync()
+	}
+	if err == nil && f.isClosed() {
+		err = fmt.Errorf("write %s: %w", f.path, iofs.ErrClosed)
+	}
+	if err != nil {
+		for key, value := range previous {
+			f.Hint(key, value)
+		}
+	}
+	return err
+}
+
+func (f *File) isClosed() bool {
+	f.writing.Lock()
+	defer f.writing.Unlock()
+	return f.closed
+}
+
 // obsolete reports whether most edits of the file have been overridden. f.writing must be held.
 func (f *File) obsolete() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.edits > 2*len(f.entries)+slack
+	return f.end > 2*f.live+slack
 }
 
-// Rewrite atomically and durably replaces the file. Any later damage to it is then evident without an expected position.
+// Rewrite atomically and durably replaces the file.
 func (f *File) Rewrite() error {
 	f.writing.Lock()
 	defer f.writing.Unlock()

@@ -5,6 +5,7 @@ package importer
 import (
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -41,7 +42,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Obsolete reports whether a file of a partition directory is one that a manifest replaces.
 func Obsolete(name string) bool {
 	return slices.ContainsFunc([]string{
-		checksumsSuffix, deletionsSuffix, startSuffix, rolledSuffix, corruptSuffix, segmentListName, truncationName, mirrorMarkerName,
+		checksumsSuffix, deletionsSuffix, startSuffix, rolledSuffix, corruptSuffix, segmentListName, truncationName, mirrorMarkerName, retainedName, strayName,
 	}, func(suffix string) bool { return strings.HasSuffix(name, suffix) })
 }
 
@@ -77,7 +78,7 @@ func Load(s Source) (*manifest.Manifest, error) {
 	hasFiles := hasObsolete || len(logfile.Offsets(s.Names, logfile.Log)) > 0
 	switch origin, _ := m.Origin(); {
 	case origin == manifest.Visited, s.Visited, condition == editlog.Absent && hasFiles && (!s.Expected.Required || hasObsolete):
-		m.Reset(s.NewID, manifest.Lasting)
+		m.Reset(s.NewID, func(key string) bool { return manifest.Lasting(key) || manifest.IsDescription(key) })
 		return m, convert(s, m)
 	case condition == editlog.Damaged, condition == editlog.Absent && hasFiles && s.Flushed,
 		s.Clean && s.Expected.Sequence > 0 && id != s.Expected.ID: // After a crash, the journal may lag behind a move or a repair that replaced the log.
@@ -137,10 +138,7 @@ func convert(s Source, m *manifest.Manifest) error {
 	if state, ok := latestDeletions(s.Names); ok {
 		m.SetDeletions(state)
 	}
-	if err := convertTruncation(s, m); err != nil {
-		return err
-	}
-	return convertSegmentList(s, m, checksums != nil)
+	return errors.Join(convertTruncation(s, m), convertSegmentList(s, m, checksums != nil), convertDescription(s, m))
 }
 
 // readChecksums returns the valid entries of a directory's latest checksum file, or nil if there is no such file. They have the keys and the values that they

@@ -13,7 +13,9 @@ import (
 
 	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/nodedir"
 )
 
 // valueFile is a file in which earlier releases keep what is now a sidecar.Value.
@@ -25,19 +27,23 @@ type valueFile struct {
 }
 
 var (
-	inLogDir = []valueFile{
+	metadataMark = valueFile{"kvorum-metadata-mark", sidecar.MetadataMark, parseMetadataMark}
+	inLogDir     = []valueFile{
 		{"kvorum-purged-topics", sidecar.PurgedTopics, parseSealed},
 		{"kvorum-set-aside-ages", sidecar.SetAsideAges, parseSealed},
 		{"kvorum-isr-journal", sidecar.ISRJournal, parseISRJournal},
+		metadataMark,
 	}
 	inMetadataDir = []valueFile{
 		{"kvorum-producer-ids", sidecar.ProducerIDs, parseProducerIDs},
 		{"kvorum-remote-deleted-topics", sidecar.DeletedTieredTopics, parseDeletedTopics},
+		{"kvorum-scrub-state", sidecar.ScrubState, parseScrubState},
+		metadataMark,
 	}
 )
 
 // maxValueBytes is the largest size limit that any of the files has had.
-const maxValueBytes = 64 << 20
+const maxValueBytes = 256 << 20
 
 func hasFile(files []valueFile, name string) bool {
 	return slices.ContainsFunc(files, func(f valueFile) bool { return f.name == name })
@@ -66,13 +72,44 @@ func readValues(fs vfs.FS, dir string, files []valueFile) (values map[sidecar.Ke
 			continue
 		}
 		content, ok := f.parse(data)
-		if text, invalid := json.Marshal(content); err == nil && ok && invalid == nil {
-			values[f.key] = string(text)
-		} else {
+		if err != nil || !ok {
 			unreadable = append(unreadable, f.key)
+		} else if all, isTable := content.(rows); isTable {
+			for i, row := range all {
+				values[f.key.Row(strconv.Itoa(i))] = encode(row)
+			}
+		} else {
+			values[f.key] = encode(content)
 		}
 	}
 	return values, unreadable
+}
+
+// rows is the content of a sidecar.Table. Its owner renames the rows when it stores them.
+type rows []json.RawMessage
+
+// encode returns parsed content as one line of JSON.
+func encode(content any) string {
+	text, _ := json.Marshal(content) // The parsers have checked the raw JSON.
+	return string(text)
+}
+
+func parseScrubState(data []byte) (any, bool) {
+	var file struct {
+		Version  int             `json:"version"`
+		CRC      uint32          `json:"crc"`
+		Replicas json.RawMessage `json:"replicas"`
+	}
+	var all rows
+	ok := jsondoc.Decode(data, &file) == nil && file.Version == 1 && file.CRC == crc32.Checksum(file.Replicas, castagnoli) && jsondoc.Decode(file.Replicas, &all) == nil
+	return all, ok
+}
+
+func parseMetadataMark(data []byte) (any, bool) {
+	var fields map[string]json.RawMessage
+	err := nodedir.DecodeJSON("", data, &fields)
+	delete(fields, "crc32c")
+	return fields, err == nil
 }
 
 func parseSealed(data []byte) (any, bool) {

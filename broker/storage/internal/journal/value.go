@@ -2,7 +2,6 @@ package journal
 
 import (
 	"encoding/json"
-	"errors"
 
 	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/importer"
@@ -13,7 +12,7 @@ import (
 
 const valueKey = "value/"
 
-// Value is the sidecar.Value that has a key in a journal.
+// Value is the sidecar.Value or sidecar.Table that has a key in a journal.
 type Value struct {
 	Journal *Journal
 	Key     sidecar.Key
@@ -27,23 +26,34 @@ func (v Value) Load(into any) error {
 	return nil
 }
 
-// Store implements sidecar.Value. It replaces the file, because damage to the last appended edits passes for a torn write, and would silently bring back the
-// previous value.
+// Store implements sidecar.Value.
 func (v Value) Store(content any) error {
 	text, err := json.Marshal(content)
 	if err != nil {
 		return err
 	}
-	j, key := v.Journal, valueKey+string(v.Key)
-	was, last := j.Get(key), j.Last()
-	j.Hint(key, string(text)) // A concurrent write must not spend the space that is left on a full disk on it.
-	if err = j.Rewrite(); err == nil && j.Durable().Sequence <= last.Sequence {
-		err = errors.New("the journal is closed")
+	return v.Journal.File.Store(map[string]string{valueKey + string(v.Key): string(text)})
+}
+
+// Rows implements sidecar.Table.
+func (v Value) Rows() (rows []string, lost bool) {
+	prefix := valueKey + string(v.Key.Row(""))
+	for _, name := range v.Journal.Keys(prefix) {
+		rows = append(rows, v.Journal.Get(prefix+name))
 	}
-	if err != nil {
-		j.Hint(key, was)
+	return rows, v.Journal.ValuesLost
+}
+
+// StoreRows implements sidecar.Table.
+func (v Value) StoreRows(rows map[string]string) error {
+	prefix, entries := valueKey+string(v.Key.Row("")), map[string]string{}
+	for _, name := range v.Journal.Keys(prefix) {
+		entries[prefix+name] = ""
 	}
-	return err
+	for name, row := range rows {
+		entries[prefix+name] = row
+	}
+	return v.Journal.File.Store(entries)
 }
 
 // Import sets the values that an earlier release has left, without any I/O.

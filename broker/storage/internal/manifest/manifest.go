@@ -171,6 +171,27 @@ func (m *Manifest) Mirrored() bool { return m.Get(mirroredKey) != "" }
 // MarkMirrored sets the result of Mirrored.
 func (m *Manifest) MarkMirrored() { m.Set(mirroredKey, "1") }
 
+// descriptionKey is followed by the name of a directory.
+const descriptionKey = "as/"
+
+// IsDescription reports whether an entry is a Description.
+func IsDescription(key string) bool { return strings.HasPrefix(key, descriptionKey) }
+
+// Description returns what the broker knows about a retained log or a stray whose directory has a name, or "".
+func (m *Manifest) Description(dir string) string { return m.Get(descriptionKey + dir) }
+
+// SetDescription sets the result of Description.
+func (m *Manifest) SetDescription(dir, text string) { m.Set(descriptionKey+dir, text) }
+
+// KeepDescription removes the descriptions for all other names.
+func (m *Manifest) KeepDescription(dir string) {
+	for _, other := range m.Keys(descriptionKey) {
+		if other != dir {
+			m.Hint(descriptionKey+other, "")
+		}
+	}
+}
+
 // Closed describes a log at a clean shutdown.
 type Closed struct {
 	End, HighWatermark kafka.Offset

@@ -1,0 +1,76 @@
+package logdirs
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/importer"
+	"kvorum/broker/storage/internal/manifest"
+	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/vfs"
+)
+
+// A retained log or a stray has a description in its manifest, which applies only while the directory has a certain name. The broker writes it before the
+// rename, and never has to remove it, because those names are unique.
+
+// closedLog is the directory of a log that is not open.
+type closedLog struct {
+	fs   vfs.FS
+	path string
+	// flushed is true if the log must have a manifest, unless it is foreign and so awaits its import.
+	flushed, foreign bool
+}
+
+// closed returns the directory of a log that has been closed or was never opened. e.mu must be held.
+func (env *environment) closed(e *logEntry) closedLog {
+	flushed := e.clean || e.recovery > 0
+	if l := e.log.Load(); l != nil {
+		flushed = l.RecoveryPoint() > 0
+	}
+	return closedLog{env.o.FS, env.o.FS.PathJoin(e.parent.Path, e.name), flushed, e.foreign}
+}
+
+func (c closedLog) manifest() (*manifest.Manifest, error) {
+	names, err := c.fs.List(c.path)
+	if err != nil {
+		return nil, err
+	}
+	return importer.Load(importer.Source{
+		FS: c.fs, Dir: c.path, Names: names, Expected: storage.ManifestExpectation{Required: !c.foreign}, NewID: newManifestID(), Flushed: c.flushed,
+	})
+}
+
+// describe sets the description for a name that the directory has or is about to get. It survives a power loss only if sync is true.
+func (c closedLog) describe(name string, content any, sync bool) error {
+	text, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	m, err := c.manifest()
+	if err != nil {
+		return err
+	}
+	m.KeepDescription(c.fs.PathBase(c.path))
+	m.SetDescription(name, string(text))
+	if !sync {
+		return m.Save()
+	}
+	m.RequireSync() // A killed process may have written the same edit.
+	return m.Sync()
+}
+
+// readDescription decodes the description of the directory at a path, and changes nothing if it has none. It returns an error if that is unknown.
+func readDescription(fs vfs.FS, path string, into any) error {
+	m, err := closedLog{fs: fs, path: path}.manifest()
+	if err != nil {
+		return err
+	}
+	if text := m.Description(fs.PathBase(path)); text != "" {
+		return jsondoc.Decode([]byte(text), into)
+	}
+	if origin, _ := m.Origin(); origin == manifest.Lost {
+		return fmt.Errorf("the manifest in %s is corrupt", path)
+	}
+	return nil
+}
