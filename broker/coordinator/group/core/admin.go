@@ -21,13 +21,14 @@ func (s *State) List(states, types ListFilter) []kmsg.ListGroupsResponseGroup {
 			found = append(found, kmsg.ListGroupsResponseGroup{Group: id, ProtocolType: protocolType, GroupState: state, GroupType: kind})
 		}
 	}
-	s.groups.Scan(func(id string, g *group) bool {
+	for id, g := range s.groups.Scan {
 		if !s.isModern(id) {
 			take(id, g.protocolType, g.phase.String(), "Classic")
 		}
-		return true
-	})
-	s.eachModern(func(id, kind, state string) { take(id, strings.ToLower(kind), state, kind) })
+	}
+	for id, o := range s.modernGroups.Scan {
+		take(id, strings.ToLower(o.groupType.name), o.Phase(), o.groupType.name)
+	}
 	return found
 }
 
@@ -44,10 +45,9 @@ func (s *State) Members(id string) int {
 
 // ModernMemberCount returns the total number of members in all non-classic groups.
 func (s *State) ModernMemberCount() (members int) {
-	s.modernGroups.Scan(func(_ string, o *modernGroup) bool {
+	for _, o := range s.modernGroups.Scan {
 		members += o.Members()
-		return true
-	})
+	}
 	return members
 }
 
@@ -70,19 +70,18 @@ func (c *Counts) ClassicGroups() (n int) {
 
 // Count adds this partition's groups and offsets to the given counts.
 func (s *State) Count(to *Counts) {
-	s.groups.Scan(func(id string, g *group) bool {
+	for id, g := range s.groups.Scan {
 		if !s.isModern(id) {
 			to.Classic[g.phase]++
 		}
-		return true
-	})
-	s.eachModern(func(_, kind, state string) {
-		kind = strings.ToLower(kind)
-		to.ByType[kind]++
-		if states := to.States[kind]; states != nil {
-			states[state]++
+	}
+	for _, o := range s.modernGroups.Scan {
+		name := strings.ToLower(o.groupType.name)
+		to.ByType[name]++
+		if states := to.States[name]; states != nil {
+			states[o.Phase()]++
 		}
-	})
+	}
 	to.Offsets += s.offsets.Len()
 }
 
@@ -113,14 +112,9 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 	a := kmsg.NewDescribeGroupsResponseGroup()
 	a.Group, a.State = id, Dead.String()
 	g, ok := s.groups.Get(id)
-	if foreign := s.isModern(id); !ok || foreign {
+	if !ok || s.isModern(id) {
 		if version >= 6 {
-			a.ErrorCode = int16(errcode.GroupIDNotFound)
-			message := errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
-			if foreign {
-				message = errcode.New(errcode.GroupIDNotFound, "Group %s is not a classic group.", id).Message
-			}
-			a.ErrorMessage = &message
+			a.ErrorCode, a.ErrorMessage = s.notFound(id, "classic")
 		}
 		return a
 	}
@@ -139,6 +133,15 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 		a.Members = append(a.Members, r)
 	}
 	return a
+}
+
+// notFound returns the error code and message for the description of a group that does not exist or is not of the expected type.
+func (s *State) notFound(id, expected string) (int16, *string) {
+	err := errcode.New(errcode.GroupIDNotFound, "Group %s is not a %s group.", id, expected)
+	if _, exists := s.groups.Get(id); !exists {
+		err = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id)
+	}
+	return int16(err.Code), &err.Message
 }
 
 // deleteGroups deletes empty groups and all their offsets. A group's own tombstone is written last, so that an interrupted deletion can be retried.

@@ -2,7 +2,11 @@ package core
 
 import (
 	"bytes"
-	"encoding/binary"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+
+	"kvorum/broker/coordinator/group/core/kind"
 )
 
 // consumerType is the protocol type of consumers, whose metadata has a known format (ConsumerProtocol.PROTOCOL_TYPE).
@@ -20,12 +24,7 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 	if g.members.Len() == 0 {
 		return len(protocols) > 0 // the last members have left while pending members are still joining
 	}
-	for _, p := range protocols {
-		if g.allSupport(p.name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(protocols, func(p protocol) bool { return g.allSupport(p.name) })
 }
 
 // allSupport reports whether every member supports a protocol.
@@ -37,40 +36,24 @@ func (g *group) allSupport(name string) bool {
 // countProtocols adjusts the number of supporting members of each protocol by the given amount.
 func (g *group) countProtocols(protocols []protocol, by int) {
 	for i, p := range protocols {
-		if hasProtocol(protocols[:i], p.name) {
-			continue
-		}
-		n, _ := g.known.Get(p.name)
-		if n += by; n == 0 {
-			g.known.Delete(p.name)
-		} else {
-			g.known.Set(p.name, n)
+		if !slices.ContainsFunc(protocols[:i], func(earlier protocol) bool { return earlier.name == p.name }) {
+			kind.Count(g.known, p.name, by)
 		}
 	}
-}
-
-func hasProtocol(protocols []protocol, name string) bool {
-	for _, p := range protocols {
-		if p.name == name {
-			return true
-		}
-	}
-	return false
 }
 
 // selectProtocol selects the group's protocol. Each member votes for the first of its protocols that all members support, and the protocol with the most
 // votes wins. Ties are broken by name, so that a replay selects the same protocol.
 func (g *group) selectProtocol() *string {
 	votes := make(map[string]int)
-	g.members.Scan(func(_ string, m *member) bool {
+	for _, m := range g.members.Scan {
 		for _, p := range m.protocols {
 			if g.allSupport(p.name) {
 				votes[p.name]++
 				break
 			}
 		}
-		return true
-	})
+	}
 	var best *string
 	for name, n := range votes {
 		if best == nil || n > votes[*best] || n == votes[*best] && name < *best {
@@ -94,30 +77,19 @@ func (m *member) metadata(name *string) []byte {
 
 // hasSameProtocols reports whether protocols equals the protocols that the member last joined with.
 func (m *member) hasSameProtocols(protocols []protocol) bool {
-	if len(protocols) != len(m.protocols) {
-		return false
-	}
-	for i, p := range protocols {
-		if p.name != m.protocols[i].name || !bytes.Equal(p.metadata, m.protocols[i].metadata) {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(protocols, m.protocols, func(a, b protocol) bool { return a.name == b.name && bytes.Equal(a.metadata, b.metadata) })
 }
 
 // computeSubscribedTopics computes the topics that the members subscribe to. The topics are unknown if the group does not use the consumer protocol
 // type or if a subscription cannot be parsed (ClassicGroup.computeSubscribedTopics).
 func (g *group) computeSubscribedTopics() {
-	g.topics, g.topicsKnown = newTree[struct{}](), g.protocolType == consumerType
-	if !g.topicsKnown || g.members.Len() == 0 {
-		return
-	}
-	g.members.Scan(func(_ string, m *member) bool {
-		g.topicsKnown = g.protocol != nil && eachTopic(m.metadata(g.protocol), func(topic string) { g.topics.Set(topic, struct{}{}) })
-		return g.topicsKnown
-	})
-	if !g.topicsKnown {
-		g.topics = newTree[struct{}]()
+	g.topics, g.topicsKnown = kind.NewTree[struct{}](), g.protocolType == consumerType
+	for _, m := range g.members.Scan {
+		if !g.topicsKnown || g.protocol == nil || !eachTopic(m.metadata(g.protocol), func(topic string) { g.topics.Set(topic, struct{}{}) }) {
+			g.topics.Clear()
+			g.topicsKnown = false
+			return
+		}
 	}
 }
 
@@ -152,23 +124,15 @@ func topicsPart(b []byte) []byte {
 // eachTopic calls f for each topic of a ConsumerProtocolSubscription. Every version starts with an int16 version and an array of strings. The number
 // of iterations is bounded by len(b). eachTopic reports whether b is a valid subscription.
 func eachTopic(b []byte, f func(string)) bool {
-	if len(b) < 6 {
+	r := kbin.Reader{Src: b}
+	version, n := r.Int16(), r.Int32()
+	if version < 0 || n < 0 {
 		return false
 	}
-	n := int32(binary.BigEndian.Uint32(b[2:]))
-	if int16(binary.BigEndian.Uint16(b)) < 0 || n < 0 {
-		return false
-	}
-	for b = b[6:]; n > 0; n-- {
-		if len(b) < 2 {
-			return false
+	for ; n > 0 && r.Ok(); n-- {
+		if topic := r.String(); r.Ok() {
+			f(topic)
 		}
-		length := int(int16(binary.BigEndian.Uint16(b)))
-		if length < 0 || len(b) < 2+length {
-			return false
-		}
-		f(string(b[2 : 2+length]))
-		b = b[2+length:]
 	}
-	return true
+	return r.Ok()
 }

@@ -1,5 +1,7 @@
 package core
 
+import "slices"
+
 // expire writes tombstones for offsets whose retention has elapsed and for groups that have nothing left (GroupCoordinatorShard.cleanupGroupMetadata,
 // KIP-211). If it reaches the limit, it sets Next to the group at which to resume. The entries that it has expired are already removed from the State
 // by then.
@@ -8,12 +10,9 @@ func (t *step) expire(e Expire) {
 	if e.From == "" {
 		t.pruneHistories()
 	}
-	var ids []string
-	t.groups.Ascend(e.From, func(id string, _ *group) bool {
-		ids = append(ids, id)
-		return true
-	})
-	for _, id := range ids {
+	ids := t.groups.Keys()
+	first, _ := slices.BinarySearch(ids, e.From)
+	for _, id := range ids[first:] {
 		g, _ := t.groups.Get(id)
 		if t.isModern(id) && !t.isEmptyConvertible(id) && !t.hasClassicOffsets(id) {
 			continue
@@ -91,20 +90,18 @@ func (t *step) topicsDeleted(e TopicsDeleted) {
 		return ok && (c.TopicID.IsZero() || id.IsZero() || c.TopicID == id)
 	}
 	var keys []string
-	t.offsets.Scan(func(key string, c *Committed) bool {
+	for key, c := range t.offsets.Scan {
 		if gone(parseOffsetKey(key).topic, c) {
 			keys = append(keys, key)
 		}
-		return true
-	})
-	t.pending.Scan(func(key string, c *Committed) bool {
+	}
+	for key, c := range t.pending.Scan {
 		if key = key[producerKeySize:]; gone(parseOffsetKey(key).topic, c) {
 			if _, ok := t.offsets.Get(key); !ok {
 				keys = append(keys, key)
 			}
 		}
-		return true
-	})
+	}
 	for _, key := range keys {
 		c, committed := t.offsets.Get(key)
 		if !committed && !t.isPending(key) {

@@ -62,8 +62,7 @@ func (s *State) fetchAll(group string, stable bool) []kmsg.OffsetFetchResponseGr
 
 // partitionResponse returns the response for one partition. c is nil if the partition has no committed offset.
 func (s *State) partitionResponse(partition int32, key string, c *Committed, stable bool) kmsg.OffsetFetchResponseGroupTopicPartition {
-	none := ""
-	r := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: &none}
+	r := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: partition, Offset: -1, LeaderEpoch: -1, Metadata: new("")}
 	switch {
 	case stable && s.isPending(key):
 		r.ErrorCode = int16(errcode.UnstableOffsetCommit)

@@ -79,11 +79,11 @@ func TestApacheRecordsRoundTrip(t *testing.T) {
 				}
 				offsets++
 			case kind == keyGroup:
-				id, _, err := readString(r.Key[2:])
-				if err != nil {
+				var key kmsg.GroupMetadataKey
+				if err := key.ReadFrom(r.Key); err != nil {
 					t.Fatal(err)
 				}
-				g, err := parseGroup(id, r.Value)
+				g, err := parseGroup(key.Group, r.Value)
 				if err != nil {
 					t.Fatal(err)
 				}

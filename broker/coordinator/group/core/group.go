@@ -1,6 +1,7 @@
 package core
 
 import (
+	"kvorum/broker/coordinator/group/core/kind"
 	logcore "kvorum/broker/coordinator/statelog/core"
 )
 
@@ -43,18 +44,18 @@ type group struct {
 	// leaderless is set if the group was loaded without a leader, which means that a rebalance was pending.
 	leaderless bool
 
-	members        tree[*member]
-	static         tree[string]   // instance ID → member ID
-	pendingMembers tree[struct{}] // pending member IDs (KIP-394) that have not joined yet
-	pendingSync    tree[struct{}] // members that have not sent SyncGroup in this generation
-	waiting        int            // number of members with a pending JoinGroup
-	bytes          int            // total size of the members' metadata
+	members        kind.Tree[*member]
+	static         kind.Tree[string]   // instance ID → member ID
+	pendingMembers kind.Tree[struct{}] // pending member IDs (KIP-394) that have not joined yet
+	pendingSync    kind.Tree[struct{}] // members that have not sent SyncGroup in this generation
+	waiting        int                 // number of members with a pending JoinGroup
+	bytes          int                 // total size of the members' metadata
 
-	known tree[int] // protocol name → number of members that support it
+	known kind.Tree[int] // protocol name → number of members that support it
 
 	// topics holds the topics that the members subscribe to. It is valid only if topicsKnown is set, which requires the consumer protocol type and
 	// subscriptions that can all be parsed.
-	topics      tree[struct{}]
+	topics      kind.Tree[struct{}]
 	topicsKnown bool
 
 	// The initial rebalance delay is extended in steps while new members keep joining.
@@ -84,8 +85,8 @@ type member struct {
 func newGroup(id string, nowMs int64) *group {
 	return &group{
 		id: id, phase: Empty, previous: Dead, sinceMs: nowMs,
-		members: newTree[*member](), static: newTree[string](), pendingMembers: newTree[struct{}](), pendingSync: newTree[struct{}](),
-		known: newTree[int](), topics: newTree[struct{}](),
+		members: kind.NewTree[*member](), static: kind.NewTree[string](), pendingMembers: kind.NewTree[struct{}](), pendingSync: kind.NewTree[struct{}](),
+		known: kind.NewTree[int](), topics: kind.NewTree[struct{}](),
 	}
 }
 
@@ -120,18 +121,18 @@ func (g *group) add(m *member) {
 
 // put adds m or replaces the member that has the same ID.
 func (g *group) put(m *member) {
-	old, _ := g.members.Set(m.id, m)
-	if old != nil {
-		g.bytes -= size(old.protocols)
-		g.countProtocols(old.protocols, -1)
-		if old.join != 0 {
-			g.waiting--
-		}
+	if old, had := g.members.Set(m.id, m); had {
+		g.count(old, -1)
 	}
-	g.bytes += size(m.protocols)
-	g.countProtocols(m.protocols, 1)
+	g.count(m, 1)
+}
+
+// count adds a member to the group's counters (by = 1) or removes it (by = -1).
+func (g *group) count(m *member, by int) {
+	g.bytes += by * size(m.protocols)
+	g.countProtocols(m.protocols, by)
 	if m.join != 0 {
-		g.waiting++
+		g.waiting += by
 	}
 }
 
@@ -156,11 +157,7 @@ func (g *group) change(m *member, f func(*member)) *member {
 // dropped.
 func (g *group) remove(id string) {
 	if m, ok := g.members.Delete(id); ok {
-		g.bytes -= size(m.protocols)
-		g.countProtocols(m.protocols, -1)
-		if m.join != 0 {
-			g.waiting--
-		}
+		g.count(m, -1)
 		if m.instance != nil {
 			g.static.Delete(*m.instance)
 		}
@@ -178,10 +175,9 @@ func (g *group) allJoined() bool { return g.waiting == g.members.Len() && g.pend
 // rebalanceTimeoutMs returns the longest rebalance timeout of any member.
 func (g *group) rebalanceTimeoutMs() int32 {
 	var longest int32
-	g.members.Scan(func(_ string, m *member) bool {
+	for _, m := range g.members.Scan {
 		longest = max(longest, m.rebalanceTimeoutMs)
-		return true
-	})
+	}
 	return longest
 }
 
@@ -199,14 +195,13 @@ func (g *group) elect() bool {
 	if m := g.member(g.leader); m != nil && m.join != 0 {
 		return true
 	}
-	found := false
-	g.members.Scan(func(id string, m *member) bool {
+	for id, m := range g.members.Scan {
 		if m.join != 0 {
-			g.leader, found = id, true
+			g.leader = id
+			return true
 		}
-		return !found
-	})
-	return found
+	}
+	return false
 }
 
 // nextGeneration ends the join phase and starts a new generation (ClassicGroup.initNextGeneration).

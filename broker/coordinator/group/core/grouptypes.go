@@ -92,14 +92,9 @@ func (s *State) editModern(id string) *modernGroup {
 
 // createModern creates a non-classic group that has no records yet.
 func (s *State) createModern(id string, p *groupType) *modernGroup {
-	o := s.newModern(id, p)
+	o := &modernGroup{p.make(id), id, p, s.owner}
 	s.addModern(o)
 	return o
-}
-
-// newModern returns a new non-classic group without adding it to the State. See addModern.
-func (s *State) newModern(id string, p *groupType) *modernGroup {
-	return &modernGroup{p.make(id), id, p, s.owner}
 }
 
 // addModern adds a non-classic group to the State, replacing any non-classic group with the same ID.
@@ -130,7 +125,7 @@ func (s *State) fold(p *groupType, k kind.Key, value []byte) error {
 	if value == nil {
 		return nil // tombstone for a group that is already deleted
 	}
-	o := s.newModern(k.Group, p)
+	o := &modernGroup{p.make(k.Group), k.Group, p, s.owner}
 	if err := o.Fold(k, value); err != nil {
 		return err
 	}
@@ -180,42 +175,17 @@ func (t *step) turn(o *modernGroup, r Request, do func(*kind.Turn)) {
 	t.removeIfDeleted(turn.Group)
 }
 
-func (t *step) firedModern(timer logcore.Timer) {
-	if o := t.editModern(timer.Of); o != nil {
-		t.turn(o, Request{}, func(turn *kind.Turn) { o.Fired(turn, timer) })
-	}
-}
-
-// routeModern routes a request to a non-classic group and reports whether it did. JoinGroup is not routed here, because joinGroup validates it first.
-func (t *step) routeModern(r Request) bool {
-	id := ""
-	switch q := r.Body.(type) {
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		t.consumerHeartbeat(r, q)
-		return true
-	case *kmsg.StreamsGroupHeartbeatRequest:
-		t.streamsHeartbeat(r, q)
-		return true
-	case *kmsg.ShareGroupHeartbeatRequest, *kmsg.AlterShareGroupOffsetsRequest, *kmsg.DeleteShareGroupOffsetsRequest:
-		t.routeShare(r)
-		return true
-	case *kmsg.SyncGroupRequest:
-		id = q.Group
-	case *kmsg.HeartbeatRequest:
-		id = q.Group
-	case *kmsg.LeaveGroupRequest:
-		id = q.Group
-	}
-	if t.consumers(id) == nil {
-		return false
-	}
-	t.routeConsumer(r, id)
-	return true
-}
-
-func (t *step) routeConsumer(r Request, id string) {
+// deliver passes a request to an existing non-classic group.
+func (t *step) deliver(r Request, id string) {
 	o := t.editModern(id)
 	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, r.Body) })
+}
+
+// notify passes an event to a non-classic group, if the group exists.
+func (t *step) notify(id string, event any) {
+	if o := t.editModern(id); o != nil {
+		t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, event) })
+	}
 }
 
 // consumerHeartbeat routes a ConsumerGroupHeartbeat to its group. If necessary, it creates the group or converts a classic group
@@ -245,7 +215,7 @@ func (t *step) consumerHeartbeat(r Request, q *kmsg.ConsumerGroupHeartbeatReques
 		t.respond(r.Token, consumer.ErrorResponse(err))
 		return
 	}
-	t.routeConsumer(r, q.Group)
+	t.deliver(r, q.Group)
 }
 
 // subscribed reports whether any member of the group is subscribed to the topic.
@@ -262,10 +232,7 @@ func (s *State) DescribeConsumers(c *Config, id string) kmsg.ConsumerGroupDescri
 		return o.Group.(*consumer.Group).Describe(c.Topics, c.Consumer.Assignors)
 	}
 	a := kmsg.NewConsumerGroupDescribeResponseGroup()
-	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a consumer group.", id).Message
-	if _, ok := s.groups.Get(id); !ok {
-		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
-	}
-	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
+	a.Group = id
+	a.ErrorCode, a.ErrorMessage = s.notFound(id, "consumer")
 	return a
 }

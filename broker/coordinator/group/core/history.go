@@ -3,6 +3,7 @@ package core
 import (
 	"slices"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/protocol/rebalancelog"
 )
 
@@ -40,12 +41,11 @@ func (t *step) recordRebalance(id string, epoch int32, members int) {
 // evictHistory evicts the history of the group that rebalanced least recently.
 func (t *step) evictHistory() {
 	oldest, lastMs := "", int64(0)
-	t.histories.Scan(func(id string, p *rebalancelog.History) bool {
+	for id, p := range t.histories.Scan {
 		if ms := p.LastMs(); oldest == "" || ms < lastMs {
 			oldest, lastMs = id, ms
 		}
-		return true
-	})
+	}
 	t.histories.Delete(oldest)
 }
 
@@ -70,21 +70,16 @@ func (s *State) Rebalances(id string) []rebalancelog.Rebalance {
 // RebalanceLoops returns the groups that are in a rebalance loop, sorted by group ID.
 func (s *State) RebalanceLoops(nowMs int64) []rebalancelog.RebalanceLoop {
 	var found []rebalancelog.RebalanceLoop
-	s.histories.Scan(func(id string, p *rebalancelog.History) bool {
+	for id, p := range s.histories.Scan {
 		if c, ok := p.DetectLoop(nowMs); ok {
 			c.Group = id
 			found = append(found, c)
 		}
-		return true
-	})
+	}
 	return found
 }
 
 // cause returns a rebalance cause that refers to the member.
 func (m *member) cause(why rebalancelog.Why, detail string) rebalancelog.Cause {
-	c := rebalancelog.Cause{Why: why, Member: m.id, ClientID: m.clientID, Host: m.clientHost, Detail: detail}
-	if m.instance != nil {
-		c.Instance = *m.instance
-	}
-	return c
+	return rebalancelog.Cause{Why: why, Member: m.id, Instance: kind.Text(m.instance), ClientID: m.clientID, Host: m.clientHost, Detail: detail}
 }

@@ -64,7 +64,7 @@ func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 	case len(q.Protocols) > maxProtocols || !t.env.withinLimits(j.protocols):
 		t.rejectJoin(token, q.MemberID, errcode.InvalidRequest)
 	case exists && t.consumers(q.Group) != nil:
-		t.routeConsumer(r, q.Group) // consumer groups also accept classic protocol members
+		t.deliver(r, q.Group) // consumer groups also accept classic protocol members
 	case exists && t.isModern(q.Group):
 		t.rejectJoin(token, "", errcode.InconsistentGroupProtocol)
 	case !exists && q.MemberID != "":
@@ -257,9 +257,7 @@ func (t *step) update(g *group, j *joinAttempt, m *member) *member {
 // valid, there is no rebalance, and a leader is told to skip the assignment (KIP-814).
 func (t *step) replaceStatic(g *group, j *joinAttempt, old *member, id string) {
 	if old.join != 0 {
-		a := kmsg.NewPtrJoinGroupResponse()
-		a.MemberID, a.ErrorCode = old.id, int16(errcode.FencedInstanceID)
-		t.respond(old.join, a)
+		t.rejectJoin(old.join, old.id, errcode.FencedInstanceID)
 	}
 	if old.sync != 0 {
 		t.rejectSync(old.sync, errcode.FencedInstanceID)
@@ -329,5 +327,3 @@ func (t *step) rejectJoin(token logcore.Token, id string, code errcode.Code) {
 	a.MemberID, a.ErrorCode = id, int16(code)
 	t.respond(token, a)
 }
-
-func equal(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }

@@ -173,7 +173,7 @@ func (all LostTails) evidence(key string, c *Committed) Evidence {
 // offsets a new record would override.
 func (t *step) applyLostTails() {
 	tails, keys, waits := t.env.Config.LostTails, []string{}, false
-	t.offsets.Scan(func(key string, c *Committed) bool {
+	for key, c := range t.offsets.Scan {
 		switch {
 		case !tails.evidence(key, c).exists():
 		case t.isPending(key):
@@ -181,8 +181,7 @@ func (t *step) applyLostTails() {
 		default:
 			keys = append(keys, key)
 		}
-		return true
-	})
+	}
 	t.pending.Scan(func(key string, c *Committed) bool {
 		waits = waits || tails.evidence(key[producerKeySize:], c).exists()
 		return !waits

@@ -1,5 +1,7 @@
 package core
 
+import "kvorum/broker/coordinator/group/core/kind"
+
 // isModern reports whether the group is a consumer, share or streams group.
 func (s *State) isModern(id string) bool { return s.modern(id) != nil }
 
@@ -16,25 +18,9 @@ func (s *State) hasModernMember(id string) bool {
 	return o != nil && o.Members() > 0
 }
 
-// eachModern calls f for each non-classic group.
-func (s *State) eachModern(f func(id, kind, state string)) {
-	s.modernGroups.Scan(func(id string, o *modernGroup) bool {
-		f(id, o.groupType.name, o.Phase())
-		return true
-	})
-}
-
 // removeIfNoOffsets removes a group that has no committed or pending offsets. The group must have no other records.
 func (s *State) removeIfNoOffsets(id string) {
-	if s.isPending(offsetPrefix(id)) {
-		return
-	}
-	committed := false
-	s.eachOffset(id, func(string, *Committed) bool {
-		committed = true
-		return false
-	})
-	if !committed {
+	if prefix := offsetPrefix(id); !s.isPending(prefix) && !kind.HasPrefix(s.offsets, prefix) {
 		s.groups.Delete(id)
 	}
 }

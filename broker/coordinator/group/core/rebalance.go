@@ -3,6 +3,7 @@ package core
 import (
 	"fmt"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/rebalancelog"
@@ -113,20 +114,23 @@ func (t *step) completeJoin(g *group) {
 
 // fired handles a timer. A timer that is no longer relevant has no effect.
 func (t *step) fired(timer logcore.Timer) {
+	if timer.Kind == lostTailsTimer {
+		t.applyLostTails()
+		return
+	}
 	if timer.Kind >= firstModernTimer {
-		t.firedModern(timer)
+		if o := t.editModern(timer.Of); o != nil {
+			t.turn(o, Request{}, func(turn *kind.Turn) { o.Fired(turn, timer) })
+		}
 		return
 	}
-	g := t.edit(timer.Of)
-	if g == nil {
-		return
-	}
-	switch timer.Kind {
-	case SessionTimer:
+	switch g := t.edit(timer.Of); {
+	case g == nil:
+	case timer.Kind == SessionTimer:
 		t.sessionTimeout(g, timer.Part)
-	case JoinTimer:
+	case timer.Kind == JoinTimer:
 		t.joinTimeout(g)
-	case SyncTimer:
+	case timer.Kind == SyncTimer:
 		t.syncTimeout(g)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	logcore "kvorum/broker/coordinator/statelog/core"
 	"kvorum/internal/kafka"
 	wire "kvorum/protocol"
@@ -147,13 +148,7 @@ func parseGroup(id string, value []byte) (*group, error) {
 	if len(v.Members) > 0 {
 		g.phase = Stable
 	}
-	if v.Leader != nil {
-		g.leader = *v.Leader
-	}
-	name := ""
-	if v.Protocol != nil {
-		name = *v.Protocol
-	}
+	g.leader = kind.Text(v.Leader)
 	for i := range v.Members {
 		r := &v.Members[i]
 		if v.Version < 1 || r.RebalanceTimeoutMillis == -1 {
@@ -167,7 +162,7 @@ func parseGroup(id string, value []byte) (*group, error) {
 		g.add(&member{
 			id: r.MemberID, instance: r.InstanceID, clientID: r.ClientID, clientHost: r.ClientHost,
 			rebalanceTimeoutMs: r.RebalanceTimeoutMillis, sessionTimeoutMs: r.SessionTimeoutMillis,
-			protocols: []protocol{{name, bytes.Clone(r.Subscription)}}, assignment: bytes.Clone(r.Assignment),
+			protocols: []protocol{{kind.Text(v.Protocol), bytes.Clone(r.Subscription)}}, assignment: bytes.Clone(r.Assignment),
 		})
 	}
 	g.leaderless = v.Leader == nil && len(v.Members) > 0

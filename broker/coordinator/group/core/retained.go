@@ -3,7 +3,9 @@ package core
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/share"
@@ -44,20 +46,14 @@ func (r retainedRef) key() string {
 	return string(binary.BigEndian.AppendUint32(append([]byte(retainedPrefix(r.group)), r.topic[:]...), uint32(r.partition)))
 }
 
-func parseRetainedKey(key string) (r retainedRef, err error) {
-	if len(key) < len(retainedKeyHeader) || key[:len(retainedKeyHeader)] != retainedKeyHeader {
-		return r, fmt.Errorf("retained offset key has invalid prefix %q", key[:min(len(key), len(retainedKeyHeader))])
+func parseRetainedKey(key string) (retainedRef, error) {
+	fields, ok := strings.CutPrefix(key, retainedKeyHeader)
+	r := kbin.Reader{Src: []byte(fields)}
+	ref := retainedRef{r.String(), r.Uuid(), kafka.PartitionID(r.Int32())}
+	if !ok || !r.Ok() || len(r.Src) > 0 {
+		return retainedRef{}, fmt.Errorf("invalid retained offset key of %d bytes", len(key))
 	}
-	group, rest, err := readString([]byte(key[len(retainedKeyHeader):]))
-	if err != nil {
-		return r, err
-	}
-	if len(rest) != len(r.topic)+4 {
-		return r, fmt.Errorf("retained offset key has %d bytes for the topic ID and partition, expected 20", len(rest))
-	}
-	r.group, r.partition = group, kafka.PartitionID(binary.BigEndian.Uint32(rest[len(r.topic):]))
-	copy(r.topic[:], rest)
-	return r, nil
+	return ref, nil
 }
 
 func (s *State) loadRetained(at kafka.Offset, key string, value []byte) error {

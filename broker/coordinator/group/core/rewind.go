@@ -11,7 +11,7 @@ import (
 // end returns the ID of a partition's topic and the partition's end offset, or false if the partition does not exist. The offsets of such a partition,
 // and of an earlier topic with the same name, are deleted.
 func (s *State) Rewind(end func(kafka.TopicPartition) (kafka.TopicID, kafka.Offset, bool)) (records []logcore.Record) {
-	s.offsets.Scan(func(key string, c *Committed) bool {
+	for key, c := range s.offsets.Scan {
 		ref := parseOffsetKey(key)
 		switch id, limit, ok := end(kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}); {
 		case !ok || !c.TopicID.IsZero() && c.TopicID != id:
@@ -22,7 +22,6 @@ func (s *State) Rewind(end func(kafka.TopicPartition) (kafka.TopicID, kafka.Offs
 			rewound.Evidence = Evidence{}
 			records = append(records, logcore.Record{Key: ref.key(), Value: rewound.value()})
 		}
-		return true
-	})
+	}
 	return records
 }

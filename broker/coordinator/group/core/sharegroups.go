@@ -3,7 +3,6 @@ package core
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/broker/coordinator/group/core/share"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -48,8 +47,7 @@ func (t *step) routeShare(r Request) {
 	default:
 		t.createModern(id, shareGroups)
 	}
-	o := t.editModern(id)
-	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, r.Body) })
+	t.deliver(r, id)
 }
 
 // notifyTopicsDeleted notifies share groups of deleted topics.
@@ -63,16 +61,10 @@ func (t *step) notifyTopicsDeleted(topics map[string]kafka.TopicID) {
 
 // notifyShareGroups delivers an event to the share groups that it affects.
 func (t *step) notifyShareGroups(event any, affected func(*share.Group) bool) {
-	var ids []string
-	t.modernGroups.Scan(func(id string, o *modernGroup) bool {
-		if o.groupType == shareGroups && affected(o.Group.(*share.Group)) {
-			ids = append(ids, id)
+	for _, id := range t.modernGroups.Keys() {
+		if g := t.shareGroup(id); g != nil && affected(g) {
+			t.notify(id, event)
 		}
-		return true
-	})
-	for _, id := range ids {
-		o := t.editModern(id)
-		t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, event) })
 	}
 }
 
@@ -82,11 +74,8 @@ func (s *State) DescribeShare(c *Config, id string) kmsg.ShareGroupDescribeRespo
 		return g.Describe(c.Topics)
 	}
 	a := kmsg.NewShareGroupDescribeResponseGroup()
-	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a share group.", id).Message
-	if _, ok := s.groups.Get(id); !ok {
-		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
-	}
-	a.GroupID, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
+	a.GroupID = id
+	a.ErrorCode, a.ErrorMessage = s.notFound(id, "share")
 	return a
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -17,21 +19,21 @@ type State struct {
 	// end is the offset of the next record. Like Apache Kafka's CoordinatorRuntime, a step assigns offsets to its records before they are appended. This
 	// is safe because the coordinator is the partition's only writer.
 	end    kafka.Offset
-	groups tree[*group]
+	groups kind.Tree[*group]
 	// offsets holds the committed offsets by record key.
-	offsets tree[*Committed]
+	offsets kind.Tree[*Committed]
 	// pending holds the offsets of open transactions, keyed by producer ID (8 bytes) followed by record key. open indexes the same entries by record key
 	// followed by producer ID.
-	pending tree[*Committed]
-	open    tree[struct{}]
+	pending kind.Tree[*Committed]
+	open    kind.Tree[struct{}]
 	// modernGroups holds the consumer, share and streams groups. Each also has an entry in groups, in state Empty. owner marks the groups that are not
 	// shared with a clone of the State.
-	modernGroups tree[*modernGroup]
+	modernGroups kind.Tree[*modernGroup]
 	owner        *owner
 	// retained holds the offsets of retained topics by record key.
-	retained tree[*retainedOffset]
+	retained kind.Tree[*retainedOffset]
 	// histories holds the rebalance history of each group (history.go). It is not persisted.
-	histories tree[*rebalancelog.History]
+	histories kind.Tree[*rebalancelog.History]
 }
 
 // NewState returns the State of an empty partition.
@@ -39,9 +41,9 @@ type State struct {
 //go:noinline
 func NewState() *State {
 	return &State{
-		groups: newTree[*group](), offsets: newTree[*Committed](),
-		pending: newTree[*Committed](), open: newTree[struct{}](), modernGroups: newTree[*modernGroup](), owner: new(owner),
-		retained: newTree[*retainedOffset](), histories: newTree[*rebalancelog.History](),
+		groups: kind.NewTree[*group](), offsets: kind.NewTree[*Committed](),
+		pending: kind.NewTree[*Committed](), open: kind.NewTree[struct{}](), modernGroups: kind.NewTree[*modernGroup](), owner: new(owner),
+		retained: kind.NewTree[*retainedOffset](), histories: kind.NewTree[*rebalancelog.History](),
 	}
 }
 
@@ -49,12 +51,12 @@ func NewState() *State {
 func (s *State) Clone() *State {
 	c := &struct { // a single allocation, because the State is cloned for every batch
 		State
-		groups           sortedTree[*group]
-		offsets, pending sortedTree[*Committed]
-		open             sortedTree[struct{}]
-		modernGroups     sortedTree[*modernGroup]
-		retained         sortedTree[*retainedOffset]
-		histories        sortedTree[*rebalancelog.History]
+		groups           kind.SortedTree[*group]
+		offsets, pending kind.SortedTree[*Committed]
+		open             kind.SortedTree[struct{}]
+		modernGroups     kind.SortedTree[*modernGroup]
+		retained         kind.SortedTree[*retainedOffset]
+		histories        kind.SortedTree[*rebalancelog.History]
 	}{}
 	s.owner = new(owner)
 	c.State = State{
@@ -146,9 +148,10 @@ func (s *State) removeOffset(key string) {
 }
 
 func (s *State) loadGroup(key, value []byte) error {
-	id, _, err := readString(key[2:])
-	if err != nil {
-		return err
+	r := kbin.Reader{Src: key[2:]}
+	id := r.String()
+	if !r.Ok() {
+		return fmt.Errorf("invalid group key of %d bytes", len(key))
 	}
 	if value == nil {
 		if !s.isModern(id) { // otherwise the group was converted to another type
@@ -186,14 +189,7 @@ func (s *State) LoadEnd(at kafka.Offset, producer kafka.ProducerID, commit bool)
 }
 
 // isPending reports whether an open transaction has an offset whose record key starts with key.
-func (s *State) isPending(key string) bool {
-	found := false
-	s.open.Ascend(key, func(k string, _ struct{}) bool {
-		found = strings.HasPrefix(k, key)
-		return false
-	})
-	return found
-}
+func (s *State) isPending(key string) bool { return kind.HasPrefix(s.open, key) }
 
 // eachOffset calls f for each committed offset of a group, ordered by topic and partition.
 func (s *State) eachOffset(group string, f func(key string, c *Committed) bool) {
@@ -204,7 +200,7 @@ func (s *State) eachOffset(group string, f func(key string, c *Committed) bool) 
 }
 
 // withPrefix returns the keys that start with prefix.
-func withPrefix[V any](m tree[V], prefix string) []string {
+func withPrefix[V any](m kind.Tree[V], prefix string) []string {
 	var keys []string
 	m.Ascend(prefix, func(k string, _ V) bool {
 		if !strings.HasPrefix(k, prefix) {
@@ -225,28 +221,10 @@ func producerKey(p kafka.ProducerID) string {
 
 // readOffsetKey validates and decodes an offset key. It rejects trailing bytes, because the whole key identifies the offset.
 func readOffsetKey(key string) (offsetRef, error) {
-	group, rest, err := readString([]byte(key[2:]))
-	if err != nil {
-		return offsetRef{}, err
+	r := kbin.Reader{Src: []byte(key[2:])}
+	ref := offsetRef{r.String(), r.String(), kafka.PartitionID(r.Int32())}
+	if !r.Ok() || len(r.Src) > 0 {
+		return offsetRef{}, fmt.Errorf("invalid offset key of %d bytes", len(key))
 	}
-	topic, rest, err := readString(rest)
-	if err != nil {
-		return offsetRef{}, err
-	}
-	if len(rest) != 4 {
-		return offsetRef{}, fmt.Errorf("offset key has %d bytes for the partition, expected 4", len(rest))
-	}
-	return offsetRef{group, topic, kafka.PartitionID(binary.BigEndian.Uint32(rest))}, nil
-}
-
-// readString reads a string with an int16 length prefix.
-func readString(b []byte) (string, []byte, error) {
-	if len(b) < 2 {
-		return "", nil, fmt.Errorf("key is truncated: missing string length")
-	}
-	n := int(int16(binary.BigEndian.Uint16(b)))
-	if n < 0 || len(b)-2 < n {
-		return "", nil, fmt.Errorf("key has %d bytes left and an invalid string length of %d", len(b), n)
-	}
-	return string(b[2 : 2+n]), b[2+n:], nil
+	return ref, nil
 }

@@ -18,7 +18,7 @@ import (
 func (t *step) staticRejoinCause(g *group, before, m *member, wasLeader bool) *rebalancelog.Cause {
 	changed := m.cause(rebalancelog.Changed, "")
 	switch {
-	case !equal(g.selectProtocol(), g.protocol):
+	case !kind.Same(g.selectProtocol(), g.protocol):
 		changed.Detail = "static member restarted"
 		return &changed
 	case g.protocolType != consumerType:

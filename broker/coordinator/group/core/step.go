@@ -147,11 +147,7 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 	t := step{s, env, &out}
 	switch e := e.(type) {
 	case logcore.Fired:
-		if e.Timer.Kind == lostTailsTimer {
-			t.applyLostTails()
-		} else {
-			t.fired(e.Timer)
-		}
+		t.fired(e.Timer)
 	case logcore.RolledBack:
 		t.rolledBack(e.Requests)
 	case logcore.Loaded:
@@ -164,9 +160,7 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 	case TopicsDeleted:
 		t.topicsDeleted(e)
 	case GroupEvent:
-		if o := t.editModern(e.Group); o != nil {
-			t.turn(o, Request{}, func(turn *kind.Turn) { o.HandleEvent(turn, e.Event) })
-		}
+		t.notify(e.Group, e.Event)
 	case TopicsRestored:
 		t.topicsRestored(e.Topics)
 	case LowerOffsets:
@@ -186,10 +180,17 @@ func (s *State) stepRequest(env Env, r Request) Effects {
 }
 
 func (t *step) request(r Request) {
-	if t.routeModern(r) {
+	if id := classicMemberGroup(r.Body); id != nil && t.consumers(*id) != nil {
+		t.deliver(r, *id) // consumer groups also accept classic protocol members
 		return
 	}
 	switch q := r.Body.(type) {
+	case *kmsg.ConsumerGroupHeartbeatRequest:
+		t.consumerHeartbeat(r, q)
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		t.streamsHeartbeat(r, q)
+	case *kmsg.ShareGroupHeartbeatRequest, *kmsg.AlterShareGroupOffsetsRequest, *kmsg.DeleteShareGroupOffsetsRequest:
+		t.routeShare(r)
 	case *kmsg.JoinGroupRequest:
 		t.joinGroup(r, q)
 	case *kmsg.SyncGroupRequest:
@@ -213,6 +214,19 @@ func (t *step) request(r Request) {
 	default:
 		panic(fmt.Sprintf("group: unexpected request type %T", q))
 	}
+}
+
+// classicMemberGroup returns the group in a request of a classic protocol member, or nil. It ignores JoinGroup, which joinGroup validates first.
+func classicMemberGroup(q kmsg.Request) *string {
+	switch q := q.(type) {
+	case *kmsg.SyncGroupRequest:
+		return &q.Group
+	case *kmsg.HeartbeatRequest:
+		return &q.Group
+	case *kmsg.LeaveGroupRequest:
+		return &q.Group
+	}
+	return nil
 }
 
 func (t *step) respond(token logcore.Token, r kmsg.Response) {

@@ -34,8 +34,7 @@ func (t *step) streamsHeartbeat(r Request, q *kmsg.StreamsGroupHeartbeatRequest)
 		}
 		t.createModern(q.Group, streamsGroups)
 	}
-	o := t.editModern(q.Group)
-	t.turn(o, r, func(turn *kind.Turn) { o.HandleRequest(turn, q) })
+	t.deliver(r, q.Group)
 }
 
 // validateNewStreamsGroup returns an error if this heartbeat cannot create a streams group with its group ID.
@@ -61,10 +60,7 @@ func (s *State) DescribeStreams(id string, description bool) kmsg.StreamsGroupDe
 		return o.Group.(*streams.Group).Describe(description)
 	}
 	a := kmsg.NewStreamsGroupDescribeResponseGroup()
-	message := errcode.New(errcode.GroupIDNotFound, "Group %s is not a streams group.", id).Message
-	if _, ok := s.groups.Get(id); !ok {
-		message = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id).Message
-	}
-	a.Group, a.ErrorCode, a.ErrorMessage = id, int16(errcode.GroupIDNotFound), &message
+	a.Group = id
+	a.ErrorCode, a.ErrorMessage = s.notFound(id, "streams")
 	return a
 }

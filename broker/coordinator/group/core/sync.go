@@ -64,26 +64,19 @@ func (t *step) assign(g *group, assignments []kmsg.SyncGroupRequestGroupAssignme
 	for _, a := range assignments {
 		given[a.MemberID] = a.MemberAssignment
 	}
-	waiting := make([]*member, 0, g.members.Len())
-	for _, m := range g.all() {
-		token := m.sync
-		m = g.change(m, func(m *member) {
-			m.assignment, m.sync = bytes.Clone(given[m.id]), 0
-		})
-		if token != 0 {
-			c := *m
-			c.sync = token
-			waiting = append(waiting, &c)
-		}
+	before := g.all()
+	for _, m := range before {
+		g.change(m, func(m *member) { m.assignment, m.sync = bytes.Clone(given[m.id]), 0 })
 	}
 	// As in Apache Kafka, the record's timestamp is the time at which the group entered CompletingRebalance.
 	t.save(g)
 	g.previous, g.phase = g.phase, Stable
 	t.out.Rebalances++
-	for _, m := range waiting {
-		t.respond(m.sync, g.syncResponse(m))
-		// The member's session was suspended while it waited.
-		t.resetSession(g, m)
+	for _, m := range before {
+		if m.sync != 0 {
+			t.respond(m.sync, g.syncResponse(g.member(m.id)))
+			t.resetSession(g, m) // The member's session was suspended while it waited.
+		}
 	}
 }
 

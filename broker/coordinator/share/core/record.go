@@ -110,20 +110,19 @@ func appendBatches(b []byte, list []Batch, complete int32, writer Writer) []byte
 
 // parse decodes a value of either type.
 func parse(recordType uint16, value []byte) (*partitionState, error) {
-	r, err := kind.Value(value)
+	d := new(partitionState)
+	err := kind.Decode(value, func(r *kbin.Reader) {
+		d.snapshotEpoch = r.Int32()
+		if recordType == typeSnapshot {
+			d.stateEpoch = r.Int32()
+		}
+		d.leaderEpoch, d.start = r.Int32(), kafka.Offset(r.Int64())
+		if recordType == typeSnapshot {
+			d.createdMs, d.writtenMs = r.Int64(), r.Int64()
+		}
+		d.batches, d.complete, d.writer = readBatches(r)
+	})
 	if err != nil {
-		return nil, err
-	}
-	d := &partitionState{snapshotEpoch: r.Int32()}
-	if recordType == typeSnapshot {
-		d.stateEpoch = r.Int32()
-	}
-	d.leaderEpoch, d.start = r.Int32(), kafka.Offset(r.Int64())
-	if recordType == typeSnapshot {
-		d.createdMs, d.writtenMs = r.Int64(), r.Int64()
-	}
-	d.batches, d.complete, d.writer = readBatches(&r)
-	if err := r.Complete(); err != nil {
 		return nil, fmt.Errorf("invalid record value of %d bytes: %w", len(value), err)
 	}
 	return d, nil

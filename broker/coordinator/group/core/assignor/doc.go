@@ -7,7 +7,11 @@
 //kvorum:pure
 package assignor
 
-import "kvorum/internal/kafka"
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+)
 
 // Group is the input of an assignor: the members and their topics.
 type Group struct {
@@ -31,6 +35,9 @@ type Topic struct {
 	ID         kafka.TopicID
 	Partitions []int32
 }
+
+// Equal reports whether two topics have the same partitions in the same order.
+func (t Topic) Equal(o Topic) bool { return t.ID == o.ID && slices.Equal(t.Partitions, o.Partitions) }
 
 // Assignor returns the partitions of each member, in member order. A member's partitions are sorted by topic and partition number.
 type Assignor func(*Group) [][]Topic

@@ -29,11 +29,17 @@ func Names(names []string) []string { return javaOrder(names, kafka.HashCode) }
 // buckets and doubles whenever it is more than three quarters full. Java converts a bucket with eight or more keys into a tree, which may have a
 // different order. That case is rare and is not modeled.
 func javaOrder[T any](keys []T, hash func(T) int32) []T {
-	const minBuckets = 16
 	buckets := minBuckets
 	for len(keys) > buckets*3/4 {
 		buckets *= 2
 	}
+	return InBuckets(keys, hash, buckets)
+}
+
+const minBuckets = 16
+
+// InBuckets returns keys sorted by their bucket in a Java hash table whose size is a power of two. It preserves the order within each bucket.
+func InBuckets[T any](keys []T, hash func(T) int32, buckets int) []T {
 	bucket := func(key T) int {
 		h := uint32(hash(key))
 		return int((h ^ h>>16) & uint32(buckets-1))

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,7 +35,7 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 		stopTimers(t, old.ID)
 	}
 	changed, _ := g.subscribe(t, before, next)
-	if changed || g.stale(t) {
+	if changed || t.Stale(g.checked, g.checkedMs) {
 		g.refresh(t, changed)
 	}
 	if !downgrade {
@@ -53,9 +54,8 @@ func (g *Group) join(t *kind.Turn, q *kmsg.JoinGroupRequest) *kmsg.JoinGroupResp
 		g.resetSession(t, m)
 		t.SetTimer(SyncTimer, m.ID, m.RebalanceTimeoutMs)
 	}
-	protocolType := Type
 	a := kmsg.NewPtrJoinGroupResponse()
-	a.MemberID, a.Generation, a.ProtocolType, a.Protocol = m.ID, m.Epoch, &protocolType, &m.Classic.Protocols[0].Name
+	a.MemberID, a.Generation, a.ProtocolType, a.Protocol = m.ID, m.Epoch, new(Type), &m.Classic.Protocols[0].Name
 	return a
 }
 
@@ -105,10 +105,8 @@ func (g *Group) supportsProtocols(protocols []kmsg.JoinGroupRequestProtocol) boo
 
 // memberFromJoin returns a copy of old that is updated from a JoinGroup.
 func memberFromJoin(t *kind.Turn, old *Member, q *kmsg.JoinGroupRequest, reported *kmsg.ConsumerMemberMetadata) *Member {
-	m, none := *old, ""
-	if q.InstanceID != nil {
-		m.Instance = q.InstanceID
-	}
+	m := *old
+	m.Instance = cmp.Or(q.InstanceID, old.Instance)
 	if kind.Text(reported.Rack) != "" {
 		m.Rack = reported.Rack
 	}
@@ -116,7 +114,7 @@ func memberFromJoin(t *kind.Turn, old *Member, q *kmsg.JoinGroupRequest, reporte
 	if q.Version < 1 {
 		m.RebalanceTimeoutMs = q.SessionTimeoutMillis
 	}
-	m.Topics, m.Expression, m.ClientID, m.ClientHost = names(reported.Topics), &none, t.Client.ID, t.Client.Host
+	m.Topics, m.Expression, m.ClientID, m.ClientHost = kind.SortedSet(reported.Topics), new(""), t.Client.ID, t.Client.Host
 	m.Classic = &Classic{SessionTimeoutMs: q.SessionTimeoutMillis}
 	for _, p := range q.Protocols {
 		m.Classic.Protocols = append(m.Classic.Protocols, Protocol{p.Name, slices.Clone(p.Metadata)})
@@ -171,7 +169,7 @@ func (g *Group) sync(t *kind.Turn, q *kmsg.SyncGroupRequest) *kmsg.SyncGroupResp
 	t.StopTimer(SyncTimer, m.ID)
 	g.resetSession(t, m)
 	a.ProtocolType, a.Protocol = q.ProtocolType, q.Protocol
-	a.MemberAssignment = m.Classic.assignment(t.Topics, m.partitions())
+	a.MemberAssignment = m.Classic.assignment(t.Topics, topicsOf(m.Assigned))
 	return a
 }
 

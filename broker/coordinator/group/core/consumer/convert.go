@@ -16,29 +16,23 @@ import (
 func Upgraded(m *Member, generation int32, protocol string, assigned []byte, topics *kind.Topics) (*Member, []assignor.Topic, error) {
 	i := slices.IndexFunc(m.Classic.Protocols, func(p Protocol) bool { return p.Name == protocol })
 	var reported kmsg.ConsumerMemberMetadata
-	if i < 0 || reported.ReadFrom(m.Classic.Protocols[i].Metadata) != nil {
+	var decoded kmsg.ConsumerMemberAssignment // stays empty if the member has joined but has no assignment yet
+	switch {
+	case i < 0, reported.ReadFrom(m.Classic.Protocols[i].Metadata) != nil, len(assigned) > 0 && decoded.ReadFrom(assigned) != nil:
 		return nil, nil, errcode.New(errcode.GroupIDNotFound, "the embedded consumer protocol is malformed.")
+	case len(decoded.UserData) > 0:
+		return nil, nil, errcode.New(errcode.GroupIDNotFound, "an unsupported custom assignor is in use. Please refer to the documentation or switch to a "+
+			"default assignor before re-attempting the upgrade.")
 	}
-	var decoded kmsg.ConsumerMemberAssignment
-	if len(assigned) > 0 { // otherwise the member has joined but has no assignment yet
-		if decoded.ReadFrom(assigned) != nil {
-			return nil, nil, errcode.New(errcode.GroupIDNotFound, "the embedded consumer protocol is malformed.")
-		}
-		if len(decoded.UserData) > 0 {
-			return nil, nil, errcode.New(errcode.GroupIDNotFound, "an unsupported custom assignor is in use. Please refer to the documentation or switch to a "+
-				"default assignor before re-attempting the upgrade.")
-		}
-	}
-	none := ""
 	up := *m
-	up.Epoch, up.Previous, up.State, up.Topics, up.Expression = generation, generation, Stable, names(reported.Topics), &none
+	up.Epoch, up.Previous, up.State, up.Topics, up.Expression = generation, generation, Stable, kind.SortedSet(reported.Topics), new("")
 	if kind.Text(reported.Rack) != "" {
 		up.Rack = reported.Rack
 	}
 	var target []assignor.Topic
 	for _, p := range decoded.Topics {
 		if topic := topics.Named(p.Topic); topic != nil && len(p.Partitions) > 0 {
-			target = append(target, assignor.Topic{ID: topic.ID, Partitions: slices.Compact(slices.Sorted(slices.Values(p.Partitions)))})
+			target = append(target, assignor.Topic{ID: topic.ID, Partitions: kind.SortedSet(p.Partitions)})
 		}
 	}
 	target = merged(target) // some assignors repeat the topic for each partition
@@ -90,7 +84,7 @@ func (c *Downgrade) Epoch() int32 { return c.epoch }
 
 // Each calls f with each member of a group that is being converted to a classic group, and with a function that encodes the member's assignment.
 func (c *Downgrade) Each(topics *kind.Topics, f func(m *Member, assignment func(protocol string) []byte)) {
-	c.members.Scan(func(id string, m *Member) bool {
+	for id, m := range c.members.Scan {
 		target, _ := c.target.Of.Get(id)
 		f(m, func(protocol string) []byte {
 			of := *m.Classic
@@ -99,14 +93,13 @@ func (c *Downgrade) Each(topics *kind.Topics, f func(m *Member, assignment func(
 			}
 			return of.assignment(topics, ordered(target))
 		})
-		return true
-	})
+	}
 }
 
-// partitions returns the member's assigned partitions.
-func (m *Member) partitions() []assignor.Topic {
-	topics := make([]assignor.Topic, 0, len(m.Assigned))
-	for _, h := range m.Assigned {
+// topicsOf returns partitions without their assignment epochs.
+func topicsOf(list []Held) []assignor.Topic {
+	topics := make([]assignor.Topic, 0, len(list))
+	for _, h := range list {
 		topics = append(topics, assignor.Topic{ID: h.ID, Partitions: h.Partitions})
 	}
 	return topics

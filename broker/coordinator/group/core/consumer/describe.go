@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/coordinator/group/core/assignor"
 	"kvorum/broker/coordinator/group/core/kind"
+	"kvorum/protocol/errcode"
 )
 
 // The states of a consumer group (ConsumerGroupState).
@@ -22,20 +23,18 @@ var Phases = []string{Empty, Assigning, Reconciling, Settled}
 
 // Phase implements kind.Group.
 func (g *Group) Phase() string {
-	phase := Settled
 	switch {
 	case g.members.Len() == 0:
 		return Empty
 	case g.epoch > g.target.Epoch:
 		return Assigning
 	}
-	g.members.Scan(func(_ string, m *Member) bool {
+	for _, m := range g.members.Scan {
 		if !m.reconciled(g.target.Epoch) {
-			phase = Reconciling
+			return Reconciling
 		}
-		return phase == Settled
-	})
-	return phase
+	}
+	return Settled
 }
 
 // Members implements kind.Group.
@@ -55,28 +54,34 @@ func (g *Group) UnsubscribedSince(topic string) (sinceMs int64, unread bool) {
 	return 0, !g.Subscribed(topic) && g.expressions.Len() <= g.resolved.Len()
 }
 
+// MayCommit implements kind.Group.
+func (g *Group) MayCommit(c *kind.Commit) errcode.Code {
+	return kind.MayCommit(g.members, c, (*Member).ownedSince)
+}
+
+// MayFetch implements kind.Group.
+func (g *Group) MayFetch(member *string, epoch int32) errcode.Code {
+	return kind.MayFetch(g.members, member, epoch)
+}
+
 // Describe returns the group's ConsumerGroupDescribe response. assignors is the value of group.consumer.assignors.
 func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerGroupDescribeResponseGroup {
 	a := kmsg.NewConsumerGroupDescribeResponseGroup()
 	a.Group, a.State, a.Epoch, a.AssignmentEpoch, a.AssignorName = g.id, g.Phase(), g.epoch, g.target.Epoch, g.preferred(assignors)
 	a.Members = make([]kmsg.ConsumerGroupDescribeResponseGroupMember, 0, g.members.Len())
-	g.members.Scan(func(id string, m *Member) bool {
+	for id, m := range g.members.Scan {
 		r := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		r.MemberID, r.InstanceID, r.RackID, r.MemberEpoch, r.ClientID, r.ClientHost = id, m.Instance, m.Rack, m.Epoch, m.ClientID, m.ClientHost
 		r.SubscribedTopics, r.SubscribedTopicRegex = slices.Concat([]string{}, m.Topics), m.Expression
 		target, _ := g.target.Of.Get(id)
 		r.TargetAssignment = described(topics, ordered(target))
-		owned := m.partitions()
-		for _, h := range m.Revoking { // the member owns these until it acknowledges the revocation
-			owned = append(owned, assignor.Topic{ID: h.ID, Partitions: h.Partitions})
-		}
+		owned := topicsOf(slices.Concat(m.Assigned, m.Revoking)) // the member owns the partitions that it revokes until it acknowledges the revocation
 		r.Assignment = described(topics, merged(owned))
 		if r.MemberType = 1; m.Classic != nil {
 			r.MemberType = 0
 		}
 		a.Members = append(a.Members, r)
-		return true
-	})
+	}
 	return a
 }
 
@@ -100,9 +105,7 @@ func described(topics *kind.Topics, partitions []assignor.Topic) kmsg.Assignment
 	a.TopicPartitions = []kmsg.AssignmentTopicPartition{}
 	for _, t := range partitions {
 		if topic := topics.Topic(t.ID); topic != nil {
-			p := kmsg.NewAssignmentTopicPartition()
-			p.TopicID, p.Topic, p.Partitions = t.ID, topic.Name, t.Partitions
-			a.TopicPartitions = append(a.TopicPartitions, p)
+			a.TopicPartitions = append(a.TopicPartitions, kmsg.AssignmentTopicPartition{TopicID: t.ID, Topic: topic.Name, Partitions: t.Partitions})
 		}
 	}
 	return a

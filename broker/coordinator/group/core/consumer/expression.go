@@ -58,11 +58,9 @@ func ExpressionProblem(e string) string {
 		return regex.ErrTooLong.Error()
 	}
 	_, err := regex.Remote.Parse(e)
-	syntaxErr := new(syntax.Error)
-	switch {
-	case errors.As(err, &syntaxErr):
+	if syntaxErr, ok := errors.AsType[*syntax.Error](err); ok {
 		return syntaxErr.Code.String() // Apache Kafka's wording, which does not repeat the expression
-	case err != nil:
+	} else if err != nil {
 		return err.Error()
 	}
 	return ""
@@ -119,12 +117,8 @@ func (g *Group) lookUp(t *kind.Turn) {
 	if g.expressions.Len() == 0 || t.NowMs < g.resolving {
 		return
 	}
-	var last Resolved // all expressions are resolved together, so any entry has the last lookup time
-	g.resolved.Scan(func(_ string, e *Resolved) bool {
-		last = *e
-		return false
-	})
-	if g.resolved.Len() > 0 && t.Age(last.AtMs) <= minRefreshMs {
+	_, last, resolved := g.resolved.GetAt(0) // all expressions are resolved together, so any entry has the last lookup time
+	if resolved && t.Age(last.AtMs) <= minRefreshMs {
 		return
 	}
 	if g.resolved.Len() == g.expressions.Len() && !t.Topics.CreatedSince(kafka.Offset(last.Offset)) &&

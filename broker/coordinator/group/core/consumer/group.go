@@ -117,8 +117,7 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 	old := g.member(k.Part)
 	var m *Member
 	if old != nil {
-		next := *old
-		m = &next
+		m = new(*old)
 	} else {
 		m = newMember(k.Part)
 	}
@@ -152,7 +151,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 	case typeCurrent:
 		if old := g.member(k.Part); old != nil {
 			m := *old
-			m.Epoch, m.Previous, m.Assigned, m.Revoking = leaving, leaving, nil, nil
+			m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, nil, nil
 			g.updateAssignment(old, &m)
 		}
 	case typeExpression:
@@ -181,22 +180,14 @@ func (g *Group) member(id string) *Member {
 
 // staticMember returns the member with the given instance ID, or nil.
 func (g *Group) staticMember(instance *string) *Member {
-	if instance == nil {
-		return nil
-	}
-	id, ok := g.static.Get(*instance)
-	if !ok {
-		return nil
-	}
-	return g.member(id)
+	return kind.StaticMember(g.members, g.static, instance)
 }
 
 // put replaces or adds a member.
 func (g *Group) put(m *Member) {
-	if old := g.member(m.ID); old != nil {
+	if old, had := g.members.Set(m.ID, m); had {
 		g.count(old, -1)
 	}
-	g.members.Set(m.ID, m)
 	g.count(m, 1)
 }
 
@@ -314,10 +305,10 @@ func (g *Group) homogeneous() bool {
 		}
 		same = func(r subscriberCounts) bool { return r.byName == 0 && r.byExpression == 1 }
 	}
-	homogeneous := true
-	g.topics.Scan(func(_ string, r subscriberCounts) bool {
-		homogeneous = same(r)
-		return homogeneous
-	})
-	return homogeneous
+	for _, r := range g.topics.Scan {
+		if !same(r) {
+			return false
+		}
+	}
+	return true
 }

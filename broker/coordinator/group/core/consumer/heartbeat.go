@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,7 +34,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 		stopTimers(t, old.ID)
 	}
 	changed, bump := g.subscribe(t, before, next)
-	if bump || g.stale(t) {
+	if bump || t.Stale(g.checked, g.checkedMs) {
 		g.refresh(t, bump)
 	}
 	g.assign(t)
@@ -45,7 +46,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	a.MemberID, a.MemberEpoch = &m.ID, m.Epoch
 	a.HeartbeatIntervalMillis = t.HeartbeatMs("consumer.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waitingMembers(m))
 	full := q.RebalanceTimeoutMillis != -1 && (q.SubscribedTopicNames != nil || q.SubscribedTopicRegex != nil) && q.Topics != nil
-	if q.MemberEpoch == joining || full || !sameHeld(before.Assigned, m.Assigned) {
+	if q.MemberEpoch == kind.Joining || full || !sameHeld(before.Assigned, m.Assigned) {
 		a.Assignment = assignment(m.Assigned)
 	}
 	return a
@@ -74,12 +75,12 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequ
 	switch {
 	case static == nil && m == nil && g.members.Len() >= rules(t).MaxSize: // checked first, as in Apache Kafka
 		return nil, false, errcode.New(errcode.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules(t).MaxSize)
-	case static != nil, q.InstanceID != nil && q.MemberEpoch != joining:
-		return static, q.MemberEpoch == joining, g.checkStatic(static, q)
+	case static != nil, q.InstanceID != nil && q.MemberEpoch != kind.Joining:
+		return static, q.MemberEpoch == kind.Joining, g.checkStatic(static, q)
 	case m != nil:
 		return m, false, g.checkEpoch(m, q)
-	case q.MemberEpoch != joining:
-		return nil, false, g.unknown(q.MemberID)
+	case q.MemberEpoch != kind.Joining:
+		return nil, false, t.UnknownMember(q.MemberID)
 	}
 	return newMember(memberID(t, q.MemberID)), false, nil
 }
@@ -100,44 +101,25 @@ func (g *Group) checkStatic(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) er
 	switch {
 	case m == nil:
 		return errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
-	case q.MemberEpoch == joining && m.Epoch == joining && m.ID == q.MemberID:
-		return nil // the member repeats a join whose assignment was only partly appended
-	case q.MemberEpoch == joining && m.Classic == nil && m.Epoch != leavingStatic:
-		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
-			"%s member.", q.MemberID, *q.InstanceID, m.ID)
-	case q.MemberEpoch == joining:
+	case q.MemberEpoch == kind.Joining && m.Classic != nil:
 		return nil
-	case m.ID != q.MemberID:
-		return fenced(q.MemberID, *q.InstanceID, m)
+	}
+	if err := m.CheckInstance(q.MemberID, q.MemberEpoch); err != nil || q.MemberEpoch <= kind.Joining {
+		return err
 	}
 	return g.checkEpoch(m, q)
-}
-
-func fenced(id, instance string, by *Member) error {
-	return errcode.New(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, by.ID)
-}
-
-func (g *Group) unknown(id string) error {
-	return errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
 // checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned partitions,
 // because the member may have missed a response.
 func (g *Group) checkEpoch(m *Member, q *kmsg.ConsumerGroupHeartbeatRequest) error {
-	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
 	case m.State == unknown && (q.Topics == nil || len(q.Topics) > 0):
-		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member is in a unknown state. %s", abandon)
-	case q.MemberEpoch == joining, q.MemberEpoch == m.Epoch:
+		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
+	case q.MemberEpoch == kind.Joining, q.MemberEpoch == m.Epoch, q.MemberEpoch < m.Epoch && q.MemberEpoch == m.Previous && within(q.Topics, m.Assigned):
 		return nil
-	case q.MemberEpoch > m.Epoch:
-		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group "+
-			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
-	case q.MemberEpoch != m.Previous || !within(q.Topics, m.Assigned):
-		return errcode.New(errcode.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group "+
-			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	}
-	return nil
+	return m.Fenced("consumer", q.MemberEpoch)
 }
 
 // within reports whether the member has reported its owned partitions and all of them are in list.
@@ -157,30 +139,17 @@ func updated(t *kind.Turn, old *Member, q *kmsg.ConsumerGroupHeartbeatRequest) *
 	m := *old
 	m.ID = memberID(t, q.MemberID)
 	m.ClientID, m.ClientHost, m.Classic = t.Client.ID, t.Client.Host, nil
-	if q.InstanceID != nil {
-		m.Instance = q.InstanceID
-	}
-	if q.RackID != nil {
-		m.Rack = q.RackID
-	}
+	m.Instance = cmp.Or(q.InstanceID, old.Instance)
+	m.Rack = cmp.Or(q.RackID, old.Rack)
+	m.Assignor = cmp.Or(q.ServerAssignor, old.Assignor)
+	m.Expression = cmp.Or(q.SubscribedTopicRegex, old.Expression)
 	if q.RebalanceTimeoutMillis != -1 {
 		m.RebalanceTimeoutMs = q.RebalanceTimeoutMillis
 	}
-	if q.ServerAssignor != nil {
-		m.Assignor = q.ServerAssignor
-	}
 	if q.SubscribedTopicNames != nil {
-		m.Topics = names(q.SubscribedTopicNames)
-	}
-	if q.SubscribedTopicRegex != nil {
-		m.Expression = q.SubscribedTopicRegex
+		m.Topics = kind.SortedSet(q.SubscribedTopicNames)
 	}
 	return &m
-}
-
-// names returns the list sorted and without duplicates.
-func names(list []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(list)))
 }
 
 // replace transfers a static member's metadata and assignment to the process that now has its instance ID.
@@ -188,7 +157,7 @@ func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m := *old
 	m.ID, m.Epoch, m.Previous = id, 0, 0
 	target, _ := g.target.Of.Get(old.ID)
-	g.deleteMember(t, old)
+	t.Delete(old.ID, memberTypes...)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())
 	t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(target))
 	t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: id}, m.current())
@@ -224,19 +193,16 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump boo
 	if old == expression {
 		return changed, bump
 	}
-	if old != "" {
-		if _, subscribed := g.expressions.Get(old); !subscribed {
-			t.Write(kind.Key{Type: typeExpression, Group: g.id, Part: old}, nil)
-		}
-	}
+	g.deleteUnusedExpression(t, old)
 	_, resolved := g.resolved.Get(expression)
 	return true, bump || resolved || expression == ""
 }
 
-// stale reports whether the topic metadata may have changed since the target assignment was computed.
-func (g *Group) stale(t *kind.Turn) bool {
-	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
-	return g.checked < 0 || t.Topics.ChangedSince(g.checked) || t.NowMs >= g.checkedMs+refreshMs
+// deleteUnusedExpression writes the tombstone of a regular expression that has lost its last subscriber.
+func (g *Group) deleteUnusedExpression(t *kind.Turn, e string) {
+	if _, subscribed := g.expressions.Get(e); e != "" && !subscribed {
+		t.Delete(e, typeExpression)
+	}
 }
 
 // refresh bumps the group epoch if bump is set or if the subscribed topics have changed.
@@ -260,19 +226,17 @@ func (g *Group) refresh(t *kind.Turn, bump bool) {
 func (g *Group) leave(t *kind.Turn, q *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
 	m := g.member(q.MemberID)
 	if q.InstanceID != nil {
-		switch m = g.staticMember(q.InstanceID); {
-		case m == nil:
-			return ErrorResponse(errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID))
-		case m.ID != q.MemberID:
-			return ErrorResponse(fenced(q.MemberID, *q.InstanceID, m))
+		m = g.staticMember(q.InstanceID)
+		if err := g.checkStatic(m, q); err != nil {
+			return ErrorResponse(err)
 		}
 	}
 	if m == nil {
-		return ErrorResponse(g.unknown(q.MemberID))
+		return ErrorResponse(t.UnknownMember(q.MemberID))
 	}
-	if q.MemberEpoch == leavingStatic {
+	if q.MemberEpoch == kind.LeavingStatic {
 		away := *m
-		away.Epoch, away.Revoking, away.Assigned = leavingStatic, nil, nil
+		away.Epoch, away.Revoking, away.Assigned = kind.LeavingStatic, nil, nil
 		for _, h := range m.Assigned {
 			away.Assigned = append(away.Assigned, Held{ID: h.ID, Partitions: h.Partitions, Epochs: make([]int32, len(h.Partitions))})
 		}

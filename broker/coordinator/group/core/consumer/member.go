@@ -20,13 +20,6 @@ const (
 	unknown State = 127
 )
 
-// Member epochs with a special meaning in heartbeats.
-const (
-	joining       = 0
-	leaving       = -1
-	leavingStatic = -2 // a static member leaves temporarily
-)
-
 // Member is a member of a consumer group. It is immutable, and an update replaces it with a copy.
 type Member struct {
 	kind.Member
@@ -64,9 +57,11 @@ type Held struct {
 
 // newMember returns a member with default metadata.
 func newMember(id string) *Member {
-	none := ""
-	return &Member{Member: kind.Member{ID: id, Previous: -1}, RebalanceTimeoutMs: -1, Expression: &none}
+	return &Member{Member: kind.Member{ID: id, Previous: -1}, RebalanceTimeoutMs: -1, Expression: new("")}
 }
+
+// IsClassic implements kind.Committer.
+func (m *Member) IsClassic() bool { return m.Classic != nil }
 
 // reconciled reports whether the member has fully reconciled with the target assignment of the given epoch.
 func (m *Member) reconciled(epoch int32) bool { return m.State == Stable && m.Epoch == epoch }
@@ -145,12 +140,12 @@ func without(list []Held, m *Member) (rest []Held) {
 	return rest
 }
 
-// epochOf returns the epoch at which a partition in list was assigned.
-func epochOf(list []Held, id kafka.TopicID, partition int32) (int32, bool) {
-	h := heldOf(list, id)
-	i, ok := slices.BinarySearch(h.Partitions, partition)
-	if !ok {
-		return 0, false
+// ownedSince returns the epoch at which a partition was assigned, or false if the member does not own it.
+func (m *Member) ownedSince(p kind.Partition) (int32, bool) {
+	for _, h := range []Held{heldOf(m.Assigned, p.Topic), heldOf(m.Revoking, p.Topic)} {
+		if i, ok := slices.BinarySearch(h.Partitions, p.Number); ok {
+			return h.Epochs[i], true
+		}
 	}
-	return h.Epochs[i], true
+	return 0, false
 }

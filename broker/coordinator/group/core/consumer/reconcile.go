@@ -93,16 +93,10 @@ func (s *reconciler) next(changed bool) *Member {
 
 // owns reports whether the member still owns any of the partitions. A member that did not report its partitions is assumed to own them.
 func (s *reconciler) owns(list []Held) bool {
-	if s.owned == nil {
-		return true
-	}
-	for _, topic := range s.owned {
+	return s.owned == nil || slices.ContainsFunc(s.owned, func(topic kmsg.ConsumerGroupHeartbeatRequestTopic) bool {
 		h := heldOf(list, topic.TopicID)
-		if slices.ContainsFunc(topic.Partitions, func(n int32) bool { return has(h.Partitions, n) }) {
-			return true
-		}
-	}
-	return false
+		return slices.ContainsFunc(topic.Partitions, func(n int32) bool { return has(h.Partitions, n) })
+	})
 }
 
 // shrink revokes the topics that the member no longer subscribes to.
@@ -179,10 +173,8 @@ func (s *reconciler) advance() *Member {
 func (s *reconciler) split() (keeps, revokes []Held) {
 	for _, h := range s.m.Assigned {
 		var target []int32
-		if i := slices.IndexFunc(s.target, func(t assignor.Topic) bool { return t.ID == h.ID }); i >= 0 {
-			if s.subscribes(h.ID) {
-				target = s.target[i].Partitions
-			}
+		if i := slices.IndexFunc(s.target, func(t assignor.Topic) bool { return t.ID == h.ID }); i >= 0 && s.subscribes(h.ID) {
+			target = s.target[i].Partitions
 		}
 		if slices.Equal(target, h.Partitions) {
 			keeps = append(keeps, h)

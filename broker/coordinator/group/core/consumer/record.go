@@ -24,13 +24,16 @@ const (
 // Types lists all record types of a consumer group.
 var Types = []kind.Type{typeGroup, typeTopics, typeMember, typeTarget, typeMemberTarget, typeCurrent, typeExpression}
 
+// memberTypes lists the record types of one member in deletion order.
+var memberTypes = []kind.Type{typeCurrent, typeMemberTarget, typeMember}
+
 // metadata encodes the value of the member's metadata record.
 func (m *Member) metadata() []byte {
 	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Instance)
 	b = kbin.AppendCompactNullableString(b, m.Rack)
 	b = kbin.AppendCompactString(b, m.ClientID)
 	b = kbin.AppendCompactString(b, m.ClientHost)
-	b = appendStrings(b, m.Topics)
+	b = kind.AppendList(b, m.Topics, kbin.AppendCompactString)
 	b = kbin.AppendCompactNullableString(b, m.Expression)
 	b = kbin.AppendInt32(b, m.RebalanceTimeoutMs)
 	b = kbin.AppendCompactNullableString(b, m.Assignor)
@@ -56,23 +59,18 @@ func (c *Classic) value() []byte {
 
 // readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Instance, m.Rack = r.CompactNullableString(), r.CompactNullableString()
-	m.ClientID, m.ClientHost = r.CompactString(), r.CompactString()
-	m.Topics = readStrings(&r)
-	m.Expression, m.RebalanceTimeoutMs, m.Assignor = r.CompactNullableString(), r.Int32(), r.CompactNullableString()
-	m.Classic = new(Classic)
-	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
-		if tag == 0 {
-			m.Classic = readClassic(v)
-		}
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Instance, m.Rack = r.CompactNullableString(), r.CompactNullableString()
+		m.ClientID, m.ClientHost = r.CompactString(), r.CompactString()
+		m.Topics = kind.SortedSet(kind.ReadStrings(r))
+		m.Expression, m.RebalanceTimeoutMs, m.Assignor = r.CompactNullableString(), r.Int32(), r.CompactNullableString()
+		m.Classic = new(Classic)
+		tagged.Read(r, func(tag uint32, v *kbin.Reader) {
+			if tag == 0 {
+				m.Classic = readClassic(v)
+			}
+		})
 	})
-	slices.Sort(m.Topics)
-	m.Topics = slices.Compact(m.Topics)
-	return r.Complete()
 }
 
 func readClassic(r *kbin.Reader) *Classic {
@@ -104,17 +102,14 @@ func (m *Member) current() []byte {
 
 // readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
-	if m.State < Stable || m.State > Unreleased {
-		m.State = unknown
-	}
-	m.Assigned, m.Revoking = readHeld(&r, m.Epoch), readHeld(&r, m.Epoch)
-	tagged.Skip(&r)
-	return r.Complete()
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
+		if m.State < Stable || m.State > Unreleased {
+			m.State = unknown
+		}
+		m.Assigned, m.Revoking = readHeld(r, m.Epoch), readHeld(r, m.Epoch)
+		tagged.Skip(r)
+	})
 }
 
 func appendHeld(b []byte, list []Held) []byte {
@@ -178,34 +173,14 @@ type Resolved struct {
 }
 
 func (e *Resolved) value() []byte {
-	b := appendStrings(kind.NewValue(), e.Topics)
+	b := kind.AppendList(kind.NewValue(), e.Topics, kbin.AppendCompactString)
 	return append(kbin.AppendInt64(kbin.AppendInt64(b, e.Offset), e.AtMs), 0)
 }
 
-func readResolved(b []byte) (*Resolved, error) {
-	r, err := kind.Value(b)
-	if err != nil {
-		return nil, err
-	}
-	e := &Resolved{Topics: readStrings(&r), Offset: r.Int64(), AtMs: r.Int64()}
-	tagged.Skip(&r)
-	slices.Sort(e.Topics)
-	e.Topics = slices.Compact(e.Topics)
-	return e, r.Complete()
-}
-
-func appendStrings(b []byte, list []string) []byte {
-	b = kbin.AppendCompactArrayLen(b, len(list))
-	for _, s := range list {
-		b = kbin.AppendCompactString(b, s)
-	}
-	return b
-}
-
-func readStrings(r *kbin.Reader) []string {
-	var list []string
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		list = append(list, r.CompactString())
-	}
-	return list
+func readResolved(b []byte) (e *Resolved, err error) {
+	err = kind.Decode(b, func(r *kbin.Reader) {
+		e = &Resolved{Topics: kind.SortedSet(kind.ReadStrings(r)), Offset: r.Int64(), AtMs: r.Int64()}
+		tagged.Skip(r)
+	})
+	return e, err
 }

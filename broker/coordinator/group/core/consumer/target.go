@@ -56,15 +56,14 @@ func (g *Group) assign(t *kind.Turn) {
 	if g.target.Epoch >= g.epoch {
 		return
 	}
-	interval := int64(assignmentMs(t))
-	if g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < interval {
+	if g.target.ComputedMs != 0 && t.Age(g.target.ComputedMs) < int64(assignmentMs(t)) {
 		return
 	}
 	t.AllowSplit()
 	group := g.assignable(t.Topics)
 	for i, topics := range assignor.Named[g.assignor(t)](group) {
 		id := group.Members[i].ID
-		if old, had := g.target.Of.Get(id); !had || !sameTopics(old, topics) {
+		if old, had := g.target.Of.Get(id); !had || !slices.EqualFunc(ordered(old), ordered(topics), assignor.Topic.Equal) {
 			t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(topics))
 		}
 	}
@@ -78,33 +77,23 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 	group.Count = func(id kafka.TopicID) int32 { return int32(topics.Topic(id).PartitionCount()) }
 	var before *Member // most members have the same subscription as the previous member
 	var topicIDs []kafka.TopicID
-	g.members.Scan(func(id string, m *Member) bool {
+	for id, m := range g.members.Scan {
 		if before == nil || !slices.Equal(before.Topics, m.Topics) || !kind.Same(before.Expression, m.Expression) {
 			before, topicIDs = m, g.subscription(topics, m)
 		}
 		target, _ := g.target.Of.Get(id)
 		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: topicIDs, Target: target})
-		return true
-	})
+	}
 	group.SortLikeJava()
 	return group
 }
 
 // subscription returns the existing topics that a member subscribes to. An unresolved expression matches no topics.
 func (g *Group) subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
-	names := m.Topics
 	if e, _ := g.resolved.Get(m.expression()); e != nil {
-		names = slices.Concat(names, e.Topics)
-		slices.Sort(names)
-		names = slices.Compact(names)
+		return topics.IDs(kind.SortedSet(slices.Concat(m.Topics, e.Topics)))
 	}
-	ids := make([]kafka.TopicID, 0, len(names))
-	for _, name := range assignor.Names(names) {
-		if topic := topics.Named(name); topic != nil {
-			ids = append(ids, topic.ID)
-		}
-	}
-	return ids
+	return topics.IDs(m.Topics)
 }
 
 // assignor returns the assignor that most members request.
@@ -112,12 +101,11 @@ func (g *Group) assignor(t *kind.Turn) string { return g.preferred(rules(t).Assi
 
 func (g *Group) preferred(assignors []string) string {
 	votes := map[string]int{}
-	g.members.Scan(func(_ string, m *Member) bool {
+	for _, m := range g.members.Scan {
 		if m.Assignor != nil {
 			votes[*m.Assignor]++
 		}
-		return true
-	})
+	}
 	best := ""
 	for _, name := range assignor.Names([]string{"range", "uniform"}) {
 		if votes[name] > votes[best] {
@@ -142,10 +130,4 @@ func ordered(topics []assignor.Topic) []assignor.Topic {
 	}
 	slices.SortFunc(topics, byID)
 	return topics
-}
-
-func sameTopics(a, b []assignor.Topic) bool {
-	return slices.EqualFunc(ordered(a), ordered(b), func(x, y assignor.Topic) bool {
-		return x.ID == y.ID && slices.Equal(x.Partitions, y.Partitions)
-	})
 }

@@ -20,13 +20,12 @@ const (
 
 // Begin implements kind.Group. It restarts all sessions.
 func (g *Group) Begin(t *kind.Turn) {
-	g.members.Scan(func(_ string, m *Member) bool {
+	for _, m := range g.members.Scan {
 		g.resetSession(t, m)
 		if m.State == Unrevoked && m.Epoch >= 0 && m.Classic == nil { // classic members get a JoinTimer when they are told to rejoin
 			t.SetTimer(RebalanceTimer, m.ID, m.RebalanceTimeoutMs)
 		}
-		return true
-	})
+	}
 }
 
 // resetSession restarts a member's session timer. Classic members choose their own session timeout.
@@ -74,12 +73,8 @@ func (g *Group) fenceMembers(t *kind.Turn, why rebalancelog.Why, detail string, 
 	left := g.members.Len() - len(members)
 	downgrade := left > 0 && g.classic-classic == left && rules(t).Downgrade && left <= rules(t).ClassicMaxSize
 	for _, m := range members {
-		g.deleteMember(t, m)
-		if e := m.expression(); e != "" {
-			if _, subscribed := g.expressions.Get(e); !subscribed {
-				t.Write(kind.Key{Type: typeExpression, Group: g.id, Part: e}, nil)
-			}
-		}
+		t.Delete(m.ID, memberTypes...)
+		g.deleteUnusedExpression(t, m.expression())
 	}
 	if downgrade {
 		t.Next = &Downgrade{Group: g, Rebalance: true}
@@ -95,13 +90,6 @@ func (g *Group) fenceMembers(t *kind.Turn, why rebalancelog.Why, detail string, 
 func stopTimers(t *kind.Turn, member string) {
 	for _, k := range []logcore.TimerKind{SessionTimer, RebalanceTimer, JoinTimer, SyncTimer} {
 		t.StopTimer(k, member)
-	}
-}
-
-// deleteMember writes tombstones for a member's records.
-func (g *Group) deleteMember(t *kind.Turn, m *Member) {
-	for _, of := range []kind.Type{typeCurrent, typeMemberTarget, typeMember} {
-		t.Write(kind.Key{Type: of, Group: g.id, Part: m.ID}, nil)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/protocol/errcode"
 )
 
@@ -14,7 +15,7 @@ func Validate(q *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
 	why := ""
 	switch {
-	case (q.Version >= 1 || q.MemberEpoch > 0 || q.MemberEpoch == leaving) && blank(&q.MemberID):
+	case (q.Version >= 1 || q.MemberEpoch > 0 || q.MemberEpoch == kind.Leaving) && blank(&q.MemberID):
 		why = "MemberId can't be empty."
 	case blank(&q.Group):
 		why = "GroupId can't be empty."
@@ -22,15 +23,15 @@ func Validate(q *kmsg.ConsumerGroupHeartbeatRequest, assignors []string) error {
 		why = "InstanceId can't be empty."
 	case blank(q.RackID):
 		why = "RackId can't be empty."
-	case q.MemberEpoch == joining && q.RebalanceTimeoutMillis == -1:
+	case q.MemberEpoch == kind.Joining && q.RebalanceTimeoutMillis == -1:
 		why = "RebalanceTimeoutMs must be provided in first request."
-	case q.MemberEpoch == joining && (q.Topics == nil || len(q.Topics) > 0):
+	case q.MemberEpoch == kind.Joining && (q.Topics == nil || len(q.Topics) > 0):
 		why = "TopicPartitions must be empty when (re-)joining."
-	case q.MemberEpoch == joining && q.SubscribedTopicNames == nil && q.SubscribedTopicRegex == nil:
+	case q.MemberEpoch == kind.Joining && q.SubscribedTopicNames == nil && q.SubscribedTopicRegex == nil:
 		why = "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining."
-	case q.MemberEpoch == leavingStatic && q.InstanceID == nil:
+	case q.MemberEpoch == kind.LeavingStatic && q.InstanceID == nil:
 		why = "InstanceId can't be null."
-	case q.MemberEpoch < leavingStatic:
+	case q.MemberEpoch < kind.LeavingStatic:
 		why = "MemberEpoch is invalid."
 	case q.ServerAssignor != nil && !slices.Contains(assignors, *q.ServerAssignor):
 		return errcode.New(errcode.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *q.ServerAssignor,

@@ -1,6 +1,8 @@
 package kind
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	logcore "kvorum/broker/coordinator/statelog/core"
@@ -57,4 +59,53 @@ type Commit struct {
 	Version       int16
 	// Partitions lists the partitions being committed. A topic without an ID no longer exists.
 	Partitions []Partition
+}
+
+// Committer is a member of a group type that commits offsets. It embeds Member.
+type Committer interface {
+	epoch() int32
+	// IsClassic reports whether the member uses the classic protocol.
+	IsClassic() bool
+}
+
+func (m *Member) epoch() int32 { return m.Epoch }
+
+// MayCommit implements Group.MayCommit (validateOffsetCommit of ConsumerGroup and StreamsGroup). A member with an older epoch may commit partitions that
+// it has owned since that epoch (KIP-1251). ownedSince returns the epoch at which a member received a partition, or false if it does not own the partition.
+func MayCommit[M Committer](members Tree[M], c *Commit, ownedSince func(M, Partition) (int32, bool)) errcode.Code {
+	if c.Epoch < 0 && members.Len() == 0 || c.Transactional && c.Epoch == -1 && c.Member == "" && c.Instance == nil {
+		return errcode.None // an admin client, or an old producer that does not identify the member
+	}
+	m, known := members.Get(c.Member)
+	notOwned := func(p Partition) bool {
+		since, ok := ownedSince(m, p)
+		return !ok || c.Epoch < since
+	}
+	switch {
+	case !known:
+		return errcode.UnknownMemberID
+	case !c.Transactional && c.Version < 9 && !m.IsClassic():
+		return errcode.UnsupportedVersion
+	case c.Epoch == m.epoch(), c.Epoch < m.epoch() && !slices.ContainsFunc(c.Partitions, notOwned):
+		return errcode.None
+	case m.IsClassic(), c.Transactional && c.Version < 6: // TxnOffsetCommit supports STALE_MEMBER_EPOCH from v6
+		return errcode.IllegalGeneration
+	}
+	return errcode.StaleMemberEpoch
+}
+
+// MayFetch implements Group.MayFetch (validateOffsetFetch of ConsumerGroup and StreamsGroup).
+func MayFetch[M Committer](members Tree[M], member *string, epoch int32) errcode.Code {
+	if member == nil && epoch <= 0 {
+		return errcode.None // an admin client, or a version that does not identify the member
+	}
+	switch m, known := members.Get(Text(member)); {
+	case !known:
+		return errcode.UnknownMemberID
+	case m.epoch() == epoch:
+		return errcode.None
+	case m.IsClassic():
+		return errcode.IllegalGeneration
+	}
+	return errcode.StaleMemberEpoch
 }

@@ -1,6 +1,16 @@
 package kind
 
-import "kvorum/protocol/rebalancelog"
+import (
+	"kvorum/protocol/errcode"
+	"kvorum/protocol/rebalancelog"
+)
+
+// Member epochs with a special meaning in heartbeats.
+const (
+	Joining       = 0
+	Leaving       = -1
+	LeavingStatic = -2 // a static member leaves temporarily
+)
 
 // Member holds the member fields that all non-classic group types share.
 type Member struct {
@@ -29,4 +39,44 @@ func (m *Member) IndexInstance(static Tree[string], has bool) {
 	} else if id == m.ID {
 		static.Delete(*m.Instance)
 	}
+}
+
+// StaticMember returns the member with an instance ID, or nil.
+func StaticMember[M any](members Tree[*M], static Tree[string], instance *string) (m *M) {
+	if instance == nil {
+		return nil
+	}
+	if id, ok := static.Get(*instance); ok {
+		m, _ = members.Get(id)
+	}
+	return m
+}
+
+// UnknownMember returns the error for a heartbeat with a member ID that the group does not have.
+func (t *Turn) UnknownMember(id string) error {
+	return errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, t.Group)
+}
+
+// CheckInstance checks that a heartbeat comes from this static member, or that the member has released its instance ID to the sender.
+func (m *Member) CheckInstance(sender string, epoch int32) error {
+	switch {
+	case epoch == Joining && m.Epoch == Joining && m.ID == sender:
+		return nil // the member repeats a join whose assignment was only partly appended
+	case epoch == Joining && m.Epoch != LeavingStatic:
+		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by "+
+			"%s member.", sender, Text(m.Instance), m.ID)
+	case epoch != Joining && m.ID != sender:
+		return errcode.New(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", sender, Text(m.Instance), m.ID)
+	}
+	return nil
+}
+
+// Fenced returns the error for a heartbeat whose epoch is not the member's. groupType is the lower-case name of the group type.
+func (m *Member) Fenced(groupType string, epoch int32) error {
+	relation := "smaller"
+	if epoch > m.Epoch {
+		relation = "greater"
+	}
+	return errcode.New(errcode.FencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). "+
+		"The member must abandon all its partitions and rejoin.", groupType, relation, epoch, m.Epoch)
 }

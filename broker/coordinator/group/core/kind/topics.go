@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"kvorum/broker/coordinator/group/core/assignor"
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -118,10 +119,10 @@ func movedRacks(c *image.Changes) bool {
 }
 
 func rackOf(b *image.Broker) string {
-	if b == nil || b.Rack == nil {
+	if b == nil {
 		return ""
 	}
-	return *b.Rack
+	return Text(b.Rack)
 }
 
 // replicasChanged reports whether a topic's partitions or replica assignments have changed. Leader and ISR changes do not count.
@@ -162,6 +163,17 @@ func (t *Topics) Topic(id kafka.TopicID) *image.Topic {
 		return nil
 	}
 	return t.image.Topic(id)
+}
+
+// IDs returns the IDs of the named topics that exist, in the order in which Apache Kafka's assignors see them.
+func (t *Topics) IDs(names []string) []kafka.TopicID {
+	ids := make([]kafka.TopicID, 0, len(names))
+	for _, name := range assignor.Names(names) {
+		if topic := t.Named(name); topic != nil {
+			ids = append(ids, topic.ID)
+		}
+	}
+	return ids
 }
 
 // Names returns the names of all topics in sorted order.

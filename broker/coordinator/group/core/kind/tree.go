@@ -1,6 +1,10 @@
 package kind
 
-import "github.com/tidwall/btree"
+import (
+	"strings"
+
+	"github.com/tidwall/btree"
+)
 
 // Tree is a sorted copy-on-write map that can be copied in constant time.
 //
@@ -38,12 +42,13 @@ func (t *SortedTree[V]) CopyOf(from Tree[V]) Tree[V] {
 	return t
 }
 
-// Each calls f for each value in key order.
-func Each[V any](t Tree[V], f func(V)) {
-	t.Scan(func(_ string, v V) bool {
-		f(v)
-		return true
+// HasPrefix reports whether any key starts with prefix.
+func HasPrefix[V any](t Tree[V], prefix string) (found bool) {
+	t.Ascend(prefix, func(key string, _ V) bool {
+		found = strings.HasPrefix(key, prefix)
+		return false
 	})
+	return found
 }
 
 // Count adjusts the counter for key, and deletes it when it drops to zero.

@@ -74,6 +74,13 @@ type Turn struct {
 	Assigned int32
 }
 
+// Delete writes tombstones for the records of a member or an expression, in the order of types.
+func (t *Turn) Delete(part string, types ...Type) {
+	for _, of := range types {
+		t.Write(Key{Type: of, Group: t.Group, Part: part}, nil)
+	}
+}
+
 // AddCause records a cause for the next target assignment.
 func (t *Turn) AddCause(c rebalancelog.Cause) { t.Causes = append(t.Causes, c) }
 
@@ -118,4 +125,10 @@ func (t *Turn) Int(key string, fallback int32) int32 {
 		n = min(max(n, r[0]), r[1])
 	}
 	return int32(n)
+}
+
+// Stale reports whether the topic metadata may have changed since a group checked it at a metadata offset and a time.
+func (w *World) Stale(checked kafka.Offset, checkedMs int64) bool {
+	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
+	return checked < 0 || w.Topics.ChangedSince(checked) || w.NowMs >= checkedMs+refreshMs
 }

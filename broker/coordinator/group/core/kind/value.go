@@ -1,7 +1,9 @@
 package kind
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
@@ -9,16 +11,45 @@ import (
 	"kvorum/protocol/tagged"
 )
 
-// NewValue returns the version header of a new record value. Value is its decoding counterpart.
+// NewValue returns the version header of a new record value. Decode is its decoding counterpart.
 func NewValue() []byte { return []byte{0, 0} }
 
-// Value reads the two-byte version of a record value and returns a reader for the rest. The latest known version is 0, as in Apache Kafka 4.4.
-func Value(b []byte) (kbin.Reader, error) {
+// Decode checks the two-byte version of a record value, and calls read for the rest. The latest known version is 0, as in Apache Kafka 4.4. It returns an
+// error if the value ends before read has finished.
+func Decode(b []byte, read func(*kbin.Reader)) error {
 	r := kbin.Reader{Src: b}
 	if version := r.Int16(); !r.Ok() || version != 0 {
-		return r, fmt.Errorf("record value of %d bytes has unsupported version %d, expected 0", len(b), version)
+		return fmt.Errorf("record value of %d bytes has unsupported version %d, expected 0", len(b), version)
 	}
-	return r, nil
+	read(&r)
+	return r.Complete()
+}
+
+// AppendList appends a compact array to dst.
+func AppendList[T any](dst []byte, list []T, appendItem func([]byte, T) []byte) []byte {
+	dst = kbin.AppendCompactArrayLen(dst, len(list))
+	for _, item := range list {
+		dst = appendItem(dst, item)
+	}
+	return dst
+}
+
+// ReadList decodes a compact array.
+func ReadList[T any](r *kbin.Reader, readItem func(*kbin.Reader) T) (list []T) {
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		list = append(list, readItem(r))
+	}
+	return list
+}
+
+// ReadStrings decodes a compact string array.
+func ReadStrings(r *kbin.Reader) []string { return ReadList(r, (*kbin.Reader).CompactString) }
+
+// SortedSet returns a sorted copy of list without duplicates.
+func SortedSet[T cmp.Ordered](list []T) []T {
+	list = append([]T(nil), list...)
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // EpochValue encodes a value that has an epoch and one tagged number, which is omitted if it is 0.
@@ -32,17 +63,15 @@ func EpochValue(epoch int32, more int64) []byte {
 
 // ReadEpochValue decodes a value written by EpochValue.
 func ReadEpochValue(b []byte) (epoch int32, more int64, err error) {
-	r, err := Value(b)
-	if err != nil {
-		return 0, 0, err
-	}
-	epoch = r.Int32()
-	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
-		if tag == 0 {
-			more = v.Int64()
-		}
+	err = Decode(b, func(r *kbin.Reader) {
+		epoch = r.Int32()
+		tagged.Read(r, func(tag uint32, v *kbin.Reader) {
+			if tag == 0 {
+				more = v.Int64()
+			}
+		})
 	})
-	return epoch, more, r.Complete()
+	return epoch, more, err
 }
 
 // AppendNumbers appends a compact int32 array to dst.
@@ -89,14 +118,12 @@ func Text(s *string) string {
 func TopicsValue(topics []assignor.Topic) []byte { return append(AppendTopics(NewValue(), topics), 0) }
 
 // ReadTopicsValue decodes a value written by TopicsValue. It preserves the record's order, because Apache Kafka's assignors depend on it.
-func ReadTopicsValue(b []byte) ([]assignor.Topic, error) {
-	r, err := Value(b)
-	if err != nil {
-		return nil, err
-	}
-	topics := ReadTopics(&r)
-	tagged.Skip(&r)
-	return topics, r.Complete()
+func ReadTopicsValue(b []byte) (topics []assignor.Topic, err error) {
+	err = Decode(b, func(r *kbin.Reader) {
+		topics = ReadTopics(r)
+		tagged.Skip(r)
+	})
+	return topics, err
 }
 
 // AppendTopics appends topics and their partitions to dst.

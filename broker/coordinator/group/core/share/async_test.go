@@ -115,24 +115,26 @@ func TestAssignedPartitionsHaveShareState(t *testing.T) {
 			case 1, 2, 3:
 				w.admin(names)
 			case 4:
-				w.beat(id, joining, names[:1+w.r.IntN(2)]...)
+				w.beat(id, kind.Joining, names[:1+w.r.IntN(2)]...)
 			case 5:
-				w.beat(id, leaving)
+				w.beat(id, kind.Leaving)
 			default:
 				w.advanceRequest()
 			}
 			w.nowMs += w.r.Int64N(2000)
 		}
-		w.beat("m0", joining, names...)
+		w.beat("m0", kind.Joining, names...)
 		for range 60 {
 			for range 10 {
 				w.advanceRequest()
 			}
 			w.nowMs += 2000
-			kind.Each(w.g.members, func(m *Member) { w.beat(m.ID, m.Epoch) })
+			for _, m := range w.g.members.Scan {
+				w.beat(m.ID, m.Epoch)
+			}
 		}
 		read := 0
-		kind.Each(w.g.members, func(m *Member) {
+		for _, m := range w.g.members.Scan {
 			for _, topic := range m.Assigned {
 				for _, n := range topic.Partitions {
 					if read++; !w.known[partition(topic.ID, n)] {
@@ -140,7 +142,7 @@ func TestAssignedPartitionsHaveShareState(t *testing.T) {
 					}
 				}
 			}
-		})
+		}
 		if read < w.image.TopicByName("a").PartitionCount()+w.image.TopicByName("b").PartitionCount() {
 			t.Fatalf("seed %d: some partitions are unassigned\n%s", seed, dumpState(w.g))
 		}

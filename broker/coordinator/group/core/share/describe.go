@@ -30,7 +30,7 @@ func (g *Group) Describe(topics *kind.Topics) kmsg.ShareGroupDescribeResponseGro
 	a := kmsg.NewShareGroupDescribeResponseGroup()
 	a.GroupID, a.GroupState, a.GroupEpoch, a.AssignmentEpoch, a.Assignor = g.id, g.Phase(), g.epoch, g.target.Epoch, "simple"
 	a.Members = make([]kmsg.ShareGroupDescribeResponseGroupMember, 0, g.members.Len())
-	kind.Each(g.members, func(m *Member) {
+	for _, m := range g.members.Scan {
 		r := kmsg.NewShareGroupDescribeResponseGroupMember()
 		r.MemberID, r.RackID, r.MemberEpoch, r.ClientID, r.ClientHost = m.ID, m.Rack, m.Epoch, m.ClientID, m.ClientHost
 		r.SubscribedTopicNames = slices.Concat([]string{}, m.Topics)
@@ -43,7 +43,7 @@ func (g *Group) Describe(topics *kind.Topics) kmsg.ShareGroupDescribeResponseGro
 			}
 		}
 		a.Members = append(a.Members, r)
-	})
+	}
 	return a
 }
 

@@ -126,7 +126,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 	case typeCurrent:
 		if old := g.member(k.Part); old != nil {
 			m := *old
-			m.Epoch, m.Previous, m.Assigned = leaving, leaving, nil
+			m.Epoch, m.Previous, m.Assigned = kind.Leaving, kind.Leaving, nil
 			g.put(&m)
 		}
 	case typeProgress:
@@ -155,10 +155,9 @@ func (g *Group) member(id string) *Member {
 
 // put replaces or adds a member.
 func (g *Group) put(m *Member) {
-	if old := g.member(m.ID); old != nil {
+	if old, had := g.members.Set(m.ID, m); had {
 		g.countSubscription(old, -1)
 	}
-	g.members.Set(m.ID, m)
 	g.countSubscription(m, 1)
 }
 

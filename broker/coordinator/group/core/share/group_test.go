@@ -177,9 +177,9 @@ func TestRandomGroups(t *testing.T) {
 			case 3, 4:
 				w.finishTasks()
 			case 5:
-				w.beat(id, leaving)
+				w.beat(id, kind.Leaving)
 			case 6, 7:
-				if a := w.beat(id, joining, names[:1+r.IntN(3)]...); a.ErrorCode == 0 {
+				if a := w.beat(id, kind.Joining, names[:1+r.IntN(3)]...); a.ErrorCode == 0 {
 					epochs[id] = a.MemberEpoch
 				}
 			default:
@@ -200,10 +200,12 @@ func (w *harness) settle() {
 	for range 4 {
 		w.finishTasks()
 		w.nowMs += 2000
-		kind.Each(w.g.members, func(m *Member) { w.beat(m.ID, m.Epoch) })
+		for _, m := range w.g.members.Scan {
+			w.beat(m.ID, m.Epoch)
+		}
 	}
 	read := map[string]bool{}
-	kind.Each(w.g.members, func(m *Member) {
+	for _, m := range w.g.members.Scan {
 		for _, t := range m.Assigned {
 			topic := w.image.Topic(t.ID)
 			if topic == nil || !slices.Contains(m.Topics, topic.Name) {
@@ -213,7 +215,7 @@ func (w *harness) settle() {
 				read[fmt.Sprint(topic.Name, n)] = true
 			}
 		}
-	})
+	}
 	for _, name := range w.g.topics.Keys() {
 		if topic := w.image.TopicByName(name); topic != nil {
 			for n := range topic.PartitionCount() {
@@ -261,7 +263,7 @@ func TestOffsetsOfEmptyGroups(t *testing.T) {
 		t.Errorf("alter with a member: got %+v, want NON_EMPTY_GROUP", a)
 	}
 	w.finishTasks()
-	w.beat("m", leaving)
+	w.beat("m", kind.Leaving)
 	d := forget()
 	if w.deliver(StateDeleted(d.Partitions)); len(d.Partitions) != 1 || !w.g.IsDeletable(w.topics) {
 		t.Errorf("deletion of all offsets: %+v", d)

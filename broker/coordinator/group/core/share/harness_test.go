@@ -163,9 +163,9 @@ func dumpState(g *Group) string {
 	if g.progress != nil {
 		fmt.Fprintf(&b, "%x\n", g.progress.value())
 	}
-	kind.Each(g.members, func(m *Member) {
+	for _, m := range g.members.Scan {
 		target, had := g.target.Of.Get(m.ID)
 		fmt.Fprintf(&b, "%s %x %x %v %v\n", m.ID, m.metadata(), m.current(), ordered(target), had)
-	})
+	}
 	return b.String()
 }

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -22,9 +23,9 @@ func Check(q *kmsg.ShareGroupHeartbeatRequest) error {
 		why = "GroupId can't be empty."
 	case blank(q.RackID):
 		why = "RackId can't be empty."
-	case q.MemberEpoch == joining && len(q.SubscribedTopicNames) == 0:
+	case q.MemberEpoch == kind.Joining && len(q.SubscribedTopicNames) == 0:
 		why = "SubscribedTopicNames must be set in first request."
-	case q.MemberEpoch < leaving:
+	case q.MemberEpoch < kind.Leaving:
 		why = "MemberEpoch is invalid."
 	default:
 		return nil
@@ -46,10 +47,10 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kms
 	if err != nil {
 		return ErrorResponse(err)
 	}
-	if q.MemberEpoch == leaving {
+	if q.MemberEpoch == kind.Leaving {
 		g.fenceMember(t, old, rebalancelog.Left, "")
 		a := kmsg.NewPtrShareGroupHeartbeatResponse()
-		a.MemberID, a.MemberEpoch = &old.ID, leaving
+		a.MemberID, a.MemberEpoch = &old.ID, kind.Leaving
 		return a
 	}
 	next := updated(t, old, q)
@@ -78,7 +79,7 @@ func (g *Group) heartbeat(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) *kms
 	a := kmsg.NewPtrShareGroupHeartbeatResponse()
 	a.MemberID, a.MemberEpoch = &m.ID, m.Epoch
 	a.HeartbeatIntervalMillis = t.HeartbeatMs("share.heartbeat.interval.ms", rules(t).Heartbeat, g.members.Len(), g.waitingMembers())
-	if q.MemberEpoch == joining || q.SubscribedTopicNames != nil || !sameTopics(old.Assigned, m.Assigned) {
+	if q.MemberEpoch == kind.Joining || q.SubscribedTopicNames != nil || !sameTopics(old.Assigned, m.Assigned) {
 		a.Assignment = assignment(m)
 	}
 	return a
@@ -101,41 +102,37 @@ func assignment(m *Member) *kmsg.ShareGroupHeartbeatResponseAssignment {
 // heartbeatMember returns the member that sent a heartbeat, or a new member.
 func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.ShareGroupHeartbeatRequest) (*Member, error) {
 	m := g.member(q.MemberID)
-	const abandon = "The member must abandon all its partitions and rejoin."
 	switch {
-	case m == nil && q.MemberEpoch != leaving && g.members.Len() >= rules(t).MaxSize:
+	case m == nil && q.MemberEpoch != kind.Leaving && g.members.Len() >= rules(t).MaxSize:
 		return nil, errcode.New(errcode.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.", rules(t).MaxSize)
-	case m == nil && q.MemberEpoch != joining:
-		return nil, errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", q.MemberID, g.id)
+	case m == nil && q.MemberEpoch != kind.Joining:
+		return nil, t.UnknownMember(q.MemberID)
 	case m == nil:
 		return newMember(q.MemberID), nil
-	case q.MemberEpoch == joining, q.MemberEpoch == leaving, q.MemberEpoch == m.Epoch, q.MemberEpoch == m.Previous:
+	case q.MemberEpoch == kind.Joining, q.MemberEpoch == kind.Leaving, q.MemberEpoch == m.Epoch, q.MemberEpoch == m.Previous:
 		return m, nil // a member at the previous epoch has missed a response
 	case q.MemberEpoch > m.Epoch:
-		return nil, errcode.New(errcode.FencedMemberEpoch, "The share group member has a greater member epoch (%d) than the one known by the group "+
-			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
+		return nil, m.Fenced("share", q.MemberEpoch)
 	}
 	return nil, errcode.New(errcode.FencedMemberEpoch, "The share group member has a smaller member epoch (%d) than the one known by the group "+
-		"coordinator (%d), and it does not match the previous member epoch (%d). %s", q.MemberEpoch, m.Epoch, m.Previous, abandon)
+		"coordinator (%d), and it does not match the previous member epoch (%d). The member must abandon all its partitions and rejoin.",
+		q.MemberEpoch, m.Epoch, m.Previous)
 }
 
 // updated returns the member with a heartbeat's fields applied. A null field is unchanged.
 func updated(t *kind.Turn, old *Member, q *kmsg.ShareGroupHeartbeatRequest) *Member {
 	m := *old
 	m.ClientID, m.ClientHost = t.Client.ID, t.Client.Host
-	if q.RackID != nil {
-		m.Rack = q.RackID
-	}
+	m.Rack = cmp.Or(q.RackID, old.Rack)
 	if q.SubscribedTopicNames != nil {
-		m.Topics = slices.Compact(slices.Sorted(slices.Values(q.SubscribedTopicNames)))
+		m.Topics = kind.SortedSet(q.SubscribedTopicNames)
 	}
 	return &m
 }
 
 // refresh bumps the group epoch if bump is set or if the subscribed topics have changed. It reports whether it bumped the epoch.
 func (g *Group) refresh(t *kind.Turn, bump bool) bool {
-	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
-	if !bump && g.checked >= 0 && !t.Topics.ChangedSince(g.checked) && t.NowMs < g.checkedMs+refreshMs {
+	if !bump && !t.Stale(g.checked, g.checkedMs) {
 		return false
 	}
 	hash := t.Topics.Hash(g.topics.Keys())

@@ -36,7 +36,7 @@ func TestMissedTopicDeletion(t *testing.T) {
 	if w.g.epoch != settled {
 		t.Errorf("group rebalances on every heartbeat: epoch went from %d to %d", settled, w.g.epoch)
 	}
-	w.beat("m", leaving)
+	w.beat("m", kind.Leaving)
 	if d := w.deleteAllOffsets(); fmt.Sprint(d.Partitions) != fmt.Sprint(Parts{{idOf("orders"), "orders", []int32{0, 1}}}) {
 		t.Errorf("got deletion of %+v, want only the existing topic orders", d.Partitions)
 	}
@@ -84,7 +84,7 @@ func (w *harness) joinAndLeave(topic string) {
 	if len(a.Assignment.TopicPartitions) != 1 || len(a.Assignment.TopicPartitions[0].Partitions) != 2 {
 		w.t.Fatalf("after one minute the member has %+v, want two partitions", a.Assignment.TopicPartitions)
 	}
-	w.beat("m", leaving)
+	w.beat("m", kind.Leaving)
 }
 
 // A member may join while the share coordinator deletes the group's state. The partitions that were initialized for that member are initialized
@@ -101,13 +101,13 @@ func TestMemberJoinsDuringOffsetDeletion(t *testing.T) {
 	if len(w.tasks) != 1 || len(w.tasks[0].From) != 1 || len(w.tasks[0].From[0].Partitions) != 2 || w.tasks[0].From[0].Offset != -1 {
 		t.Errorf("got tasks %+v, want one initialization of two partitions at offset -1", w.tasks)
 	}
-	w.beat("m", leaving)
+	w.beat("m", kind.Leaving)
 	w.joinAndLeave("orders")
 
 	d = w.deleteAllOffsets()
 	w.beat("m", 0, "orders")
 	w.finishTasks()
-	w.beat("m", leaving)
+	w.beat("m", kind.Leaving)
 	if w.deliver(StateDeleted(d.Partitions)); w.g.IsDeletable(w.topics) {
 		t.Error("group is deletable although the share coordinator may have state from the concurrent member")
 	}

@@ -7,12 +7,6 @@ import (
 	"kvorum/broker/coordinator/group/core/kind"
 )
 
-// Member epochs with a special meaning in heartbeats.
-const (
-	joining = 0
-	leaving = -1
-)
-
 // stable is Apache Kafka's MemberState.STABLE, the only state of a share group member. Releases before 0.9.0 wrote 1 instead. Any other state in a
 // record is loaded unchanged, and replaced at the member's next heartbeat.
 const stable = 0
@@ -45,16 +39,14 @@ func (m *Member) size() int {
 	return n
 }
 
-func sameTopics(a, b []assignor.Topic) bool {
-	return slices.EqualFunc(a, b, func(x, y assignor.Topic) bool { return x.ID == y.ID && slices.Equal(x.Partitions, y.Partitions) })
-}
+func sameTopics(a, b []assignor.Topic) bool { return slices.EqualFunc(a, b, assignor.Topic.Equal) }
 
 // ordered returns the topics sorted by ID with sorted partitions. It omits topics without partitions.
 func ordered(list []assignor.Topic) []assignor.Topic {
 	var topics []assignor.Topic
 	for _, t := range list {
 		if len(t.Partitions) > 0 {
-			topics = append(topics, assignor.Topic{ID: t.ID, Partitions: slices.Compact(slices.Sorted(slices.Values(t.Partitions)))})
+			topics = append(topics, assignor.Topic{ID: t.ID, Partitions: kind.SortedSet(t.Partitions)})
 		}
 	}
 	slices.SortFunc(topics, func(a, b assignor.Topic) int { return a.ID.Compare(b.ID) })

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,23 +27,21 @@ type Deleting struct {
 // AlterErrorResponse returns the error response for a rejected AlterShareGroupOffsets request.
 func AlterErrorResponse(err error) kmsg.Response {
 	a := &Altered{AlterShareGroupOffsetsResponse: kmsg.NewPtrAlterShareGroupOffsetsResponse()}
-	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
+	a.ErrorCode, a.ErrorMessage = CodeAndMessage(err)
 	return a
 }
 
 // DeleteErrorResponse returns the error response for a rejected DeleteShareGroupOffsets request.
 func DeleteErrorResponse(err error) kmsg.Response {
 	a := &Deleting{DeleteShareGroupOffsetsResponse: kmsg.NewPtrDeleteShareGroupOffsetsResponse()}
-	a.ErrorCode, a.ErrorMessage = errorCodeAndMessage(err)
+	a.ErrorCode, a.ErrorMessage = CodeAndMessage(err)
 	return a
 }
 
-func errorCodeAndMessage(err error) (int16, *string) {
+// CodeAndMessage returns the error code and the message of a share group response. Like Apache Kafka, it also returns a default message.
+func CodeAndMessage(err error) (int16, *string) {
 	code, message := errcode.From(err)
-	if message == nil {
-		return codeAndMessage(code)
-	}
-	return int16(code), message
+	return int16(code), cmp.Or(message, new(code.Message()))
 }
 
 // alter resets the start offsets to those that an admin client specifies (GroupMetadataManager.alterShareGroupOffsets).
@@ -119,8 +118,7 @@ func (g *Group) deleteOffsets(t *kind.Turn, q *kmsg.DeleteShareGroupOffsetsReque
 			deleted[topic.Topic] = true
 			continue
 		default:
-			why := "There is no offset information to delete."
-			r.ErrorCode, r.ErrorMessage = int16(errcode.UnknownTopicOrPartition), &why
+			r.ErrorCode, r.ErrorMessage = int16(errcode.UnknownTopicOrPartition), new("There is no offset information to delete.")
 		}
 		a.Topics = append(a.Topics, r)
 	}
@@ -169,7 +167,4 @@ func everyPartition(id kafka.TopicID, name string, n int) Part {
 	return part
 }
 
-func codeAndMessage(code errcode.Code) (int16, *string) {
-	text := code.Message()
-	return int16(code), &text
-}
+func codeAndMessage(code errcode.Code) (int16, *string) { return int16(code), new(code.Message()) }

@@ -42,25 +42,23 @@ func (p *progress) value() []byte {
 	return append(b, 0)
 }
 
-func readProgress(b []byte) (*progress, error) {
-	r, err := kind.Value(b)
-	if err != nil {
-		return nil, err
-	}
-	read := func(partitions bool) (list Parts) {
-		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-			t := Part{ID: r.Uuid(), Name: r.CompactString()}
-			if partitions {
-				t.Partitions = kind.ReadNumbers(&r)
+func readProgress(b []byte) (p *progress, err error) {
+	err = kind.Decode(b, func(r *kbin.Reader) {
+		read := func(partitions bool) (list Parts) {
+			for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+				t := Part{ID: r.Uuid(), Name: r.CompactString()}
+				if partitions {
+					t.Partitions = kind.ReadNumbers(r)
+				}
+				tagged.Skip(r)
+				list = append(list, t)
 			}
-			tagged.Skip(&r)
-			list = append(list, t)
+			return Parts{}.with(list...)
 		}
-		return Parts{}.with(list...)
-	}
-	p := &progress{read(true), read(true), read(false)}
-	tagged.Skip(&r)
-	return p, r.Complete()
+		p = &progress{read(true), read(true), read(false)}
+		tagged.Skip(r)
+	})
+	return p, err
 }
 
 // find returns the index of a topic, or the index at which it would be inserted.
@@ -97,7 +95,7 @@ func (l Parts) with(more ...Part) Parts {
 	}
 	for i := range list {
 		if !ascending(list[i].Partitions) {
-			list[i].Partitions = slices.Compact(slices.Sorted(slices.Values(list[i].Partitions)))
+			list[i].Partitions = kind.SortedSet(list[i].Partitions)
 		}
 	}
 	return slices.Clip(list)
@@ -141,10 +139,5 @@ func topicsOf(l Parts) func(kafka.TopicID) bool {
 // HasAnyTopic reports whether the group's progress refers to any of the topics.
 func (g *Group) HasAnyTopic(topics map[kafka.TopicID]bool) bool {
 	p := g.status()
-	for _, list := range []Parts{p.initializing, p.initialized, p.deleting} {
-		if slices.ContainsFunc(list, func(t Part) bool { return topics[t.ID] }) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Concat(p.initializing, p.initialized, p.deleting), func(t Part) bool { return topics[t.ID] })
 }

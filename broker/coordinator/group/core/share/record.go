@@ -1,8 +1,6 @@
 package share
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -28,40 +26,27 @@ func groupValue(epoch int32, hash int64) []byte {
 }
 
 func readGroup(b []byte) (epoch int32, hash int64, err error) {
-	r, err := kind.Value(b)
-	if err != nil {
-		return 0, 0, err
-	}
-	epoch, hash = r.Int32(), r.Int64()
-	tagged.Skip(&r)
-	return epoch, hash, r.Complete()
+	err = kind.Decode(b, func(r *kbin.Reader) {
+		epoch, hash = r.Int32(), r.Int64()
+		tagged.Skip(r)
+	})
+	return epoch, hash, err
 }
 
 // metadata encodes the value of the member's metadata record.
 func (m *Member) metadata() []byte {
 	b := kbin.AppendCompactNullableString(kind.NewValue(), m.Rack)
 	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
-	b = kbin.AppendCompactArrayLen(b, len(m.Topics))
-	for _, topic := range m.Topics {
-		b = kbin.AppendCompactString(b, topic)
-	}
-	return append(b, 0)
+	return append(kind.AppendList(b, m.Topics, kbin.AppendCompactString), 0)
 }
 
 // readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Rack, m.ClientID, m.ClientHost, m.Topics = r.CompactNullableString(), r.CompactString(), r.CompactString(), nil
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		m.Topics = append(m.Topics, r.CompactString())
-	}
-	slices.Sort(m.Topics)
-	m.Topics = slices.Compact(m.Topics)
-	tagged.Skip(&r)
-	return r.Complete()
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Rack, m.ClientID, m.ClientHost = r.CompactNullableString(), r.CompactString(), r.CompactString()
+		m.Topics = kind.SortedSet(kind.ReadStrings(r))
+		tagged.Skip(r)
+	})
 }
 
 // current encodes the value of the member's current assignment record.
@@ -72,12 +57,9 @@ func (m *Member) current() []byte {
 
 // readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
-	m.Assigned = ordered(kind.ReadTopics(&r))
-	tagged.Skip(&r)
-	return r.Complete()
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
+		m.Assigned = ordered(kind.ReadTopics(r))
+		tagged.Skip(r)
+	})
 }

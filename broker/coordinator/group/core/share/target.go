@@ -5,7 +5,6 @@ import (
 
 	"kvorum/broker/coordinator/group/core/assignor"
 	"kvorum/broker/coordinator/group/core/kind"
-	"kvorum/internal/kafka"
 )
 
 // Rules holds the coordinator's configs for share groups.
@@ -31,7 +30,7 @@ func (g *Group) assign(t *kind.Turn) {
 	}
 	t.AllowSplit()
 	group, madeMs := g.assignable(t.Topics), int64(0)
-	for i, topics := range assignor.Simple(group, g.initializedPartitions) {
+	for i, topics := range assignor.Simple(group, g.InitializedPartitions().of) {
 		id := group.Members[i].ID
 		if old, had := g.target.Of.Get(id); !had || !sameTopics(ordered(old), topics) {
 			t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(topics))
@@ -48,35 +47,15 @@ func (g *Group) assign(t *kind.Turn) {
 func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 	n := g.members.Len()
 	group := &assignor.Group{Homogeneous: true, Members: make([]assignor.Member, 0, n)}
-	g.topics.Scan(func(_ string, subscribers int) bool {
-		group.Homogeneous = subscribers == n
-		return group.Homogeneous
-	})
-	kind.Each(g.members, func(m *Member) {
+	for _, subscribers := range g.topics.Scan {
+		group.Homogeneous = group.Homogeneous && subscribers == n
+	}
+	for _, m := range g.members.Scan {
 		target, _ := g.target.Of.Get(m.ID)
-		group.Members = append(group.Members, assignor.Member{ID: m.ID, Topics: subscription(topics, m), Target: slices.Clone(target)})
-	})
+		group.Members = append(group.Members, assignor.Member{ID: m.ID, Topics: topics.IDs(m.Topics), Target: slices.Clone(target)})
+	}
 	group.SortLikeJava()
 	return group
-}
-
-// subscription returns the existing topics that a member subscribes to.
-func subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
-	ids := make([]kafka.TopicID, 0, len(m.Topics))
-	for _, name := range assignor.Names(m.Topics) {
-		if topic := topics.Named(name); topic != nil {
-			ids = append(ids, topic.ID)
-		}
-	}
-	return ids
-}
-
-// initializedPartitions returns the partitions of a topic that the share coordinator has initialized and that can be assigned.
-func (g *Group) initializedPartitions(id kafka.TopicID) []int32 {
-	if g.progress == nil {
-		return nil
-	}
-	return g.progress.initialized.of(id)
 }
 
 // hasUnassigned reports whether a subscribed, initialized partition is missing from the target assignment
@@ -86,12 +65,11 @@ func (g *Group) hasUnassigned(topics *kind.Topics) bool {
 		return false
 	}
 	var assigned Parts
-	g.target.Of.Scan(func(_ string, topics []assignor.Topic) bool {
+	for _, topics := range g.target.Of.Scan {
 		for _, t := range topics {
 			assigned = append(assigned, Part{ID: t.ID, Partitions: t.Partitions})
 		}
-		return true
-	})
+	}
 	assigned = Parts{}.with(assigned...)
 	for _, t := range g.progress.initialized {
 		// The recorded name is outdated if the topic was restored under another name.

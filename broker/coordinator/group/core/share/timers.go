@@ -16,7 +16,9 @@ const SessionTimer logcore.TimerKind = 32
 
 // Begin implements kind.Group. It restarts all sessions and resumes the previous coordinator's unfinished initializations.
 func (g *Group) Begin(t *kind.Turn) {
-	kind.Each(g.members, func(m *Member) { g.resetSession(t, m) })
+	for _, m := range g.members.Scan {
+		g.resetSession(t, m)
+	}
 	g.resume(t)
 	if rules(t).RestoreWindowMs > 0 {
 		g.retain(t, !t.Topics.MayLackTopics(), func(id kafka.TopicID) bool { return t.Topics.Topic(id) == nil })
@@ -40,9 +42,7 @@ func (g *Group) Fired(t *kind.Turn, timer logcore.Timer) {
 func (g *Group) fenceMember(t *kind.Turn, m *Member, why rebalancelog.Why, detail string) {
 	t.AddCause(m.Cause(why, detail))
 	t.StopTimer(SessionTimer, m.ID)
-	for _, of := range []kind.Type{typeCurrent, typeMemberTarget, typeMember} {
-		t.Write(kind.Key{Type: of, Group: g.id, Part: m.ID}, nil)
-	}
+	t.Delete(m.ID, typeCurrent, typeMemberTarget, typeMember)
 	t.Write(kind.Key{Type: typeGroup, Group: g.id}, groupValue(g.epoch+1, t.Topics.Hash(g.topics.Keys())))
 	if g.members.Len() == 0 { // an empty group needs no assignor run, and the next member should not wait
 		t.Write(kind.Key{Type: typeTarget, Group: g.id}, kind.EpochValue(g.epoch, 0))

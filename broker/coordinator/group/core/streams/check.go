@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/protocol/errcode"
 )
 
@@ -30,13 +31,13 @@ func Check(q *kmsg.StreamsGroupHeartbeatRequest) error {
 		return err
 	}
 	switch some := q.ActiveTasks != nil || q.StandbyTasks != nil || q.WarmupTasks != nil; {
-	case q.MemberEpoch == leavingStatic && q.InstanceID == nil:
+	case q.MemberEpoch == kind.LeavingStatic && q.InstanceID == nil:
 		return invalidRequest("InstanceId can't be null.")
-	case q.MemberEpoch < leavingStatic:
+	case q.MemberEpoch < kind.LeavingStatic:
 		return errcode.New(errcode.InvalidRequest, "MemberEpoch is %d, but must be greater than or equal to -2.", q.MemberEpoch)
 	case some && ownedBy(q) == nil:
 		return invalidRequest("If one task-type is non-null, all must be non-null.")
-	case q.MemberEpoch != joining && q.Topology != nil:
+	case q.MemberEpoch != kind.Joining && q.Topology != nil:
 		return invalidRequest("Topology can only be provided when (re-)joining.")
 	}
 	return nil
@@ -45,7 +46,7 @@ func Check(q *kmsg.StreamsGroupHeartbeatRequest) error {
 // checkJoining validates the fields that are required when a member joins.
 func checkJoining(q *kmsg.StreamsGroupHeartbeatRequest) error {
 	switch none := func(tasks []kmsg.TaskIDs) bool { return tasks != nil && len(tasks) == 0 }; {
-	case q.MemberEpoch != joining:
+	case q.MemberEpoch != kind.Joining:
 		return nil
 	case q.RebalanceTimeoutMillis == -1:
 		return invalidRequest("RebalanceTimeoutMs must be provided in first request.")

@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"kvorum/broker/coordinator/group/core/kind"
 )
 
 // The states of a streams group (StreamsGroupState).
@@ -32,14 +30,12 @@ func (g *Group) Phase() string {
 	case g.epoch > g.target.Epoch:
 		return Assigning
 	}
-	phase := Settled
-	g.members.Scan(func(_ string, m *Member) bool {
+	for _, m := range g.members.Scan {
 		if !m.reconciled(g.target.Epoch) {
-			phase = Reconciling
+			return Reconciling
 		}
-		return phase == Settled
-	})
-	return phase
+	}
+	return Settled
 }
 
 // Members implements kind.Group.
@@ -74,7 +70,9 @@ func (g *Group) Describe(description bool) kmsg.StreamsGroupDescribeResponseGrou
 		a.TopologyDescriptionStatus = notStored
 	}
 	a.Members = make([]kmsg.StreamsGroupDescribeResponseGroupMember, 0, g.members.Len())
-	kind.Each(g.members, func(m *Member) { a.Members = append(a.Members, g.describedMember(m)) })
+	for _, m := range g.members.Scan {
+		a.Members = append(a.Members, g.describedMember(m))
+	}
 	return a
 }
 
@@ -90,9 +88,6 @@ func (g *Group) describedMember(m *Member) kmsg.StreamsGroupDescribeResponseGrou
 		r.ClientTags = append(r.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: tag.Key, Value: tag.Value})
 	}
 	o, _ := g.offsets.Get(m.ID)
-	if o == nil {
-		o = &offsets{}
-	}
 	r.TaskOffsets, r.TaskEndOffsets = describedOffsets(o.at), describedOffsets(o.end)
 	target, _ := g.target.Of.Get(m.ID)
 	r.Assignment, r.TargetAssignment = describedRoles(m.Assigned), describedRoles(target)

@@ -1,8 +1,6 @@
 package streams
 
 import (
-	"strings"
-
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -37,7 +35,7 @@ type transientState struct {
 	checkedMs int64
 	// waiting is set during the initial rebalance delay, which lets more members join before the first assignment.
 	waiting bool
-	offsets kind.Tree[*offsets] // by member ID
+	offsets kind.Tree[offsets] // by member ID
 	// shutdownRequester is the member that requested a shutdown of the whole application.
 	shutdownRequester string
 	// endpointEpoch is the epoch of the endpoint information that members receive.
@@ -53,7 +51,7 @@ func newGroup(id string) *Group {
 	return &Group{
 		id: id, summary: newSummary(), target: kind.NewTarget[Roles](), members: kind.NewTree[*Member](),
 		static: kind.NewTree[string](), holders: kind.NewTree[struct{}](),
-		transientState: transientState{checked: kafka.NoOffset, offsets: kind.NewTree[*offsets]()},
+		transientState: transientState{checked: kafka.NoOffset, offsets: kind.NewTree[offsets]()},
 	}
 }
 
@@ -129,7 +127,7 @@ func (g *Group) foldTombstone(k kind.Key) {
 	case typeCurrent:
 		if old := g.member(k.Part); old != nil {
 			m := *old
-			m.Epoch, m.Previous, m.Assigned, m.Revoking = leaving, leaving, Roles{}, Roles{}
+			m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, Roles{}, Roles{}
 			g.put(&m)
 		}
 	case typeTopology:
@@ -171,20 +169,15 @@ func (g *Group) member(id string) *Member {
 }
 
 // staticMember returns the member with the given instance ID, or nil.
-func (g *Group) staticMember(instance string) *Member {
-	id, ok := g.static.Get(instance)
-	if !ok {
-		return nil
-	}
-	return g.member(id)
+func (g *Group) staticMember(instance *string) *Member {
+	return kind.StaticMember(g.members, g.static, instance)
 }
 
 // put replaces or adds a member.
 func (g *Group) put(m *Member) {
-	if old := g.member(m.ID); old != nil {
+	if old, had := g.members.Set(m.ID, m); had {
 		g.count(old, -1)
 	}
-	g.members.Set(m.ID, m)
 	g.count(m, 1)
 }
 
@@ -229,13 +222,8 @@ func holderKey(role Role, t Task, owner ...string) string {
 }
 
 // held reports whether any member owns the task in the given role. If process is given, only the members of that process count.
-func (g *Group) held(role Role, t Task, process ...string) (found bool) {
-	prefix := holderKey(role, t, process...)
-	g.holders.Ascend(prefix, func(key string, _ struct{}) bool {
-		found = strings.HasPrefix(key, prefix)
-		return false
-	})
-	return found
+func (g *Group) held(role Role, t Task, process ...string) bool {
+	return kind.HasPrefix(g.holders, holderKey(role, t, process...))
 }
 
 // offsets holds the changelog offsets of a member's local task state, and the changelog end offsets, as the member reports them.

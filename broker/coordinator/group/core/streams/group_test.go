@@ -139,7 +139,7 @@ func TestStaticMember(t *testing.T) {
 	if a := w.send(again); errcode.Code(a.ErrorCode) != errcode.UnreleasedInstanceID {
 		t.Fatalf("duplicate instance ID: got %v, want UNRELEASED_INSTANCE_ID", errcode.Code(a.ErrorCode))
 	}
-	q = heartbeatRequest("a", leavingStatic, Roles{})
+	q = heartbeatRequest("a", kind.LeavingStatic, Roles{})
 	q.InstanceID = &instance
 	w.send(q)
 	epoch := w.g.epoch
@@ -315,7 +315,7 @@ func (c *simulation) act() {
 	case n == 3:
 		m := c.pick()
 		c.drop(m)
-		c.send(heartbeatRequest(m.id, leaving, Roles{}))
+		c.send(heartbeatRequest(m.id, kind.Leaving, Roles{}))
 	case n == 4: // a thread crashes
 		m := c.pick()
 		c.drop(m)

@@ -145,10 +145,10 @@ func dumpState(g *Group) string {
 	if g.topology != nil {
 		fmt.Fprintf(&b, "%x\n", topologyValue(g.topology))
 	}
-	kind.Each(g.members, func(m *Member) {
+	for _, m := range g.members.Scan {
 		target, had := g.target.Of.Get(m.ID)
 		fmt.Fprintf(&b, "%s %x %x %v %v\n", m.ID, m.metadata(), m.current(), target, had)
-	})
+	}
 	return b.String()
 }
 

@@ -45,7 +45,7 @@ type heartbeatStep struct {
 	plan      *Layout
 	refreshed bool  // plan and hash were computed from the latest metadata
 	hash      int64 // metadata hash of the topics that the topology requires
-	reported  *offsets
+	reported  offsets
 }
 
 // heartbeat keeps a member alive and reconciles it with its target assignment (GroupMetadataManager.streamsGroupHeartbeat). The request has already
@@ -129,9 +129,8 @@ func (b *heartbeatStep) matchTopology() (err error) {
 
 // configureTopology configures the topology against the cluster's topics if they may have changed.
 func (b *heartbeatStep) configureTopology() error {
-	const refreshMs = 600_000 // periodic refresh (GroupMetadataManager.METADATA_REFRESH_INTERVAL_MS)
 	b.plan, b.hash = b.layout, b.summary.hash
-	if b.layout != nil && b.checked >= 0 && !b.t.Topics.ChangedSince(b.checked) && b.t.NowMs < b.checkedMs+refreshMs {
+	if b.layout != nil && !b.t.Stale(b.checked, b.checkedMs) {
 		return nil
 	}
 	b.refreshed, b.hash = true, b.t.Topics.Hash(required(b.effective))
@@ -159,18 +158,13 @@ func (b *heartbeatStep) checkReportedTasks() (err error) {
 			}
 		}
 	}
-	o, _ := b.offsets.Get(b.q.MemberID)
-	if o == nil {
-		o = &offsets{}
-	}
-	updatedOffsets := *o
+	b.reported, _ = b.offsets.Get(b.q.MemberID)
 	if b.q.TaskOffsets != nil {
-		updatedOffsets.at, err = offsetsOf(b.q.TaskOffsets)
+		b.reported.at, err = offsetsOf(b.q.TaskOffsets)
 	}
 	if b.q.TaskEndOffsets != nil && err == nil {
-		updatedOffsets.end, err = offsetsOf(b.q.TaskEndOffsets)
+		b.reported.end, err = offsetsOf(b.q.TaskEndOffsets)
 	}
-	b.reported = &updatedOffsets
 	return err
 }
 

@@ -8,6 +8,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/broker/coordinator/group/core/assignor"
+	"kvorum/broker/coordinator/group/core/kind"
 )
 
 // Layout is a topology that has been configured against the cluster's topics (ConfiguredTopology).
@@ -59,7 +62,7 @@ func LayOut(t *Topology, count func(topic string) int32) (*Layout, error) {
 		s := &t.Subtopologies[i]
 		parts[s.SubtopologyID], ids = s, append(ids, s.SubtopologyID)
 	}
-	for _, id := range javaOrder(ids, defaultBuckets) {
+	for _, id := range assignor.Names(ids) {
 		p.parts = append(p.parts, parts[id])
 	}
 	l := &Layout{}
@@ -109,8 +112,7 @@ func (p *planner) sources() error {
 
 // summarizeTopics formats a list of topics, naming at most three.
 func summarizeTopics(topics []string) string {
-	slices.Sort(topics)
-	topics = slices.Compact(topics)
+	topics = kind.SortedSet(topics)
 	if len(topics) <= 3 {
 		return strings.Join(topics, ", ")
 	}

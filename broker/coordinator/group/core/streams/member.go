@@ -20,13 +20,6 @@ const (
 	unknown State = 127
 )
 
-// Member epochs with a special meaning in heartbeats.
-const (
-	joining       = 0
-	leaving       = -1
-	leavingStatic = -2 // a static member leaves temporarily
-)
-
 // Member is a member of a streams group, which is one stream thread of an application. It is immutable, and an update replaces it with a copy.
 type Member struct {
 	kind.Member
@@ -59,6 +52,9 @@ func comparePairs(a, b Pair) int {
 func newMember(id string) *Member {
 	return &Member{Member: kind.Member{ID: id}, State: Stable, RebalanceTimeoutMs: -1, TopologyEpoch: -1}
 }
+
+// IsClassic implements kind.Committer.
+func (*Member) IsClassic() bool { return false }
 
 // reconciled reports whether the member has fully reconciled with the target assignment of the given epoch.
 func (m *Member) reconciled(epoch int32) bool { return m.State == Stable && m.Epoch == epoch }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,9 +14,9 @@ import (
 // heartbeatMember returns the member that sent a heartbeat, or a new member. If replaces is set, the result is the previous instance of a restarted static
 // member, which the sender replaces.
 func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) (m *Member, replaces bool, err error) {
-	joins := q.MemberEpoch == joining
+	joins := q.MemberEpoch == kind.Joining
 	if q.InstanceID != nil {
-		if m = g.staticMember(*q.InstanceID); m != nil || !joins {
+		if m = g.staticMember(q.InstanceID); m != nil || !joins {
 			return m, joins, g.checkStatic(m, q)
 		}
 	}
@@ -24,7 +25,7 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatReque
 	case m != nil:
 		return m, false, checkEpoch(m, q)
 	case !joins:
-		return nil, false, g.unknownMember(q.MemberID)
+		return nil, false, t.UnknownMember(q.MemberID)
 	case g.members.Len() >= rules(t).MaxSize:
 		return nil, false, errcode.New(errcode.GroupMaxSizeReached, "The streams group has reached its maximum capacity of %d members.",
 			rules(t).MaxSize)
@@ -34,48 +35,27 @@ func (g *Group) heartbeatMember(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatReque
 
 // checkStatic checks that a heartbeat comes from the owner of the instance ID, or that the previous owner has released the ID.
 func (g *Group) checkStatic(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
-	switch {
-	case m == nil:
+	if m == nil {
 		return errcode.New(errcode.UnknownMemberID, "Instance id %s is unknown.", *q.InstanceID)
-	case q.MemberEpoch == joining && m.Epoch == joining && m.ID == q.MemberID:
-		return nil // the member repeats a join whose assignment was only partly appended
-	case q.MemberEpoch == joining && m.Epoch != leavingStatic:
-		return errcode.New(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is "+
-			"owned by %s member.", q.MemberID, *q.InstanceID, m.ID)
-	case q.MemberEpoch == joining:
-		return nil
-	case m.ID != q.MemberID:
-		return errcode.New(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", q.MemberID, *q.InstanceID,
-			m.ID)
-	case q.MemberEpoch < 0:
-		return nil // the member is leaving
+	}
+	if err := m.CheckInstance(q.MemberID, q.MemberEpoch); err != nil || q.MemberEpoch <= kind.Joining {
+		return err
 	}
 	return checkEpoch(m, q)
-}
-
-func (g *Group) unknownMember(id string) error {
-	return errcode.New(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
 }
 
 // checkEpoch fences a member whose epoch does not match the coordinator's. It accepts the previous epoch if the member owns only assigned tasks,
 // because the member may have missed a response.
 func checkEpoch(m *Member, q *kmsg.StreamsGroupHeartbeatRequest) error {
-	const abandon = "The member must abandon all its partitions and rejoin."
 	owned := ownedBy(q)
 	switch {
 	case m.State == unknown && (owned == nil || !owned.empty()):
 		return errcode.New(errcode.FencedMemberEpoch, "The streams group member is in a unknown state. The member must abandon all its tasks "+
 			"and rejoin.")
-	case q.MemberEpoch == joining, q.MemberEpoch == m.Epoch:
+	case q.MemberEpoch == kind.Joining, q.MemberEpoch == m.Epoch, q.MemberEpoch < m.Epoch && q.MemberEpoch == m.Previous && owned != nil && owned.in(m.Assigned):
 		return nil
-	case q.MemberEpoch > m.Epoch:
-		return errcode.New(errcode.FencedMemberEpoch, "The streams group member has a greater member epoch (%d) than the one known by the group "+
-			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
-	case q.MemberEpoch != m.Previous || owned == nil || !owned.in(m.Assigned):
-		return errcode.New(errcode.FencedMemberEpoch, "The streams group member has a smaller member epoch (%d) than the one known by the group "+
-			"coordinator (%d). %s", q.MemberEpoch, m.Epoch, abandon)
 	}
-	return nil
+	return m.Fenced("streams", q.MemberEpoch)
 }
 
 // ownedBy returns the tasks that a member reports as owned, or nil if the heartbeat does not report them.
@@ -90,12 +70,8 @@ func ownedBy(q *kmsg.StreamsGroupHeartbeatRequest) *Roles {
 func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *Member {
 	m := *old
 	m.ID, m.ClientID, m.ClientHost = q.MemberID, t.Client.ID, t.Client.Host
-	if q.InstanceID != nil {
-		m.Instance = q.InstanceID
-	}
-	if q.RackID != nil {
-		m.Rack = q.RackID
-	}
+	m.Instance = cmp.Or(q.InstanceID, old.Instance)
+	m.Rack = cmp.Or(q.RackID, old.Rack)
 	if q.RebalanceTimeoutMillis != -1 {
 		m.RebalanceTimeoutMs = q.RebalanceTimeoutMillis
 	}
@@ -105,7 +81,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 	if q.ProcessID != nil {
 		m.Process = *q.ProcessID
 	}
-	if q.MemberEpoch == joining {
+	if q.MemberEpoch == kind.Joining {
 		m.Endpoint = nil // do not inherit the endpoint of the previous process
 	}
 	if q.UserEndpoint != nil {
@@ -127,7 +103,7 @@ func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m.ID, m.Epoch, m.Previous = id, 0, 0
 	target, _ := g.target.Of.Get(old.ID)
 	stopTimers(t, old.ID)
-	g.deleteMember(t, old.ID)
+	t.Delete(old.ID, memberTypes...)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())
 	t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, rolesValue(target))
 	t.Write(kind.Key{Type: typeCurrent, Group: g.id, Part: id}, m.current())
@@ -138,20 +114,20 @@ func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 func (g *Group) leave(t *kind.Turn, q *kmsg.StreamsGroupHeartbeatRequest) *Response {
 	m := g.member(q.MemberID)
 	if q.InstanceID != nil {
-		m = g.staticMember(*q.InstanceID)
+		m = g.staticMember(q.InstanceID)
 		if err := g.checkStatic(m, q); err != nil {
 			return ErrorResponse(err)
 		}
 	}
 	if m == nil {
-		return ErrorResponse(g.unknownMember(q.MemberID))
+		return ErrorResponse(t.UnknownMember(q.MemberID))
 	}
 	if q.ShutdownApplication && g.shutdownRequester == "" {
 		g.shutdownRequester = m.ID
 	}
-	if q.MemberEpoch == leavingStatic {
+	if q.MemberEpoch == kind.LeavingStatic {
 		away := *m
-		away.Epoch, away.Revoking, away.Assigned[Active] = leavingStatic, Roles{}, nil
+		away.Epoch, away.Revoking, away.Assigned[Active] = kind.LeavingStatic, Roles{}, nil
 		for _, task := range m.Assigned[Active] {
 			away.Assigned[Active] = append(away.Assigned[Active], task.withoutEpoch()) // resets the task's assignment epoch to 0
 		}

@@ -23,6 +23,9 @@ const (
 // Types lists all record types of a streams group.
 var Types = []kind.Type{typeGroup, typeMember, typeTarget, typeMemberTarget, typeCurrent, typeTopology}
 
+// memberTypes lists the record types of one member in deletion order.
+var memberTypes = []kind.Type{typeCurrent, typeMemberTarget, typeMember}
+
 // none is the topology epoch that means that there is no topology.
 const none = -1
 
@@ -64,24 +67,22 @@ func (r *summary) value() []byte {
 
 func readSummary(b []byte) (summary, error) {
 	o := newSummary()
-	r, err := kind.Value(b)
-	if err != nil {
-		return o, err
-	}
-	o.epoch, o.hash = r.Int32(), r.Int64()
-	tagged.Read(&r, func(tag uint32, v *kbin.Reader) {
-		switch tag {
-		case 0:
-			o.validated = v.Int32()
-		case 1:
-			o.settings = readPairs(v)
-		case 2:
-			o.described = v.Int32()
-		case 3:
-			o.undescribed = v.Int32()
-		}
+	err := kind.Decode(b, func(r *kbin.Reader) {
+		o.epoch, o.hash = r.Int32(), r.Int64()
+		tagged.Read(r, func(tag uint32, v *kbin.Reader) {
+			switch tag {
+			case 0:
+				o.validated = v.Int32()
+			case 1:
+				o.settings = readPairs(v)
+			case 2:
+				o.described = v.Int32()
+			case 3:
+				o.undescribed = v.Int32()
+			}
+		})
 	})
-	return o, r.Complete()
+	return o, err
 }
 
 // metadata encodes the value of the member's metadata record.
@@ -102,20 +103,17 @@ func (m *Member) metadata() []byte {
 
 // readMetadata decodes a member metadata value into m.
 func (m *Member) readMetadata(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Instance, m.Rack = r.CompactNullableString(), r.CompactNullableString()
-	m.ClientID, m.ClientHost = r.CompactString(), r.CompactString()
-	m.RebalanceTimeoutMs, m.TopologyEpoch, m.Process = r.Int32(), r.Int32(), r.CompactString()
-	if m.Endpoint = nil; r.Int8() >= 0 {
-		m.Endpoint = &Endpoint{Host: r.CompactString(), Port: r.Uint16()}
-		tagged.Skip(&r)
-	}
-	m.Tags = readPairs(&r)
-	tagged.Skip(&r)
-	return r.Complete()
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Instance, m.Rack = r.CompactNullableString(), r.CompactNullableString()
+		m.ClientID, m.ClientHost = r.CompactString(), r.CompactString()
+		m.RebalanceTimeoutMs, m.TopologyEpoch, m.Process = r.Int32(), r.Int32(), r.CompactString()
+		if m.Endpoint = nil; r.Int8() >= 0 {
+			m.Endpoint = &Endpoint{Host: r.CompactString(), Port: r.Uint16()}
+			tagged.Skip(r)
+		}
+		m.Tags = readPairs(r)
+		tagged.Skip(r)
+	})
 }
 
 // current encodes the value of the member's current assignment record.
@@ -127,17 +125,14 @@ func (m *Member) current() []byte {
 
 // readCurrent decodes a current assignment value into m.
 func (m *Member) readCurrent(b []byte) error {
-	r, err := kind.Value(b)
-	if err != nil {
-		return err
-	}
-	m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
-	if m.State < Stable || m.State > Unreleased {
-		m.State = unknown
-	}
-	m.Assigned, m.Revoking = readRoles(&r, max(m.Epoch, 0)), readRoles(&r, max(m.Epoch, 0))
-	tagged.Skip(&r)
-	return r.Complete()
+	return kind.Decode(b, func(r *kbin.Reader) {
+		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
+		if m.State < Stable || m.State > Unreleased {
+			m.State = unknown
+		}
+		m.Assigned, m.Revoking = readRoles(r, max(m.Epoch, 0)), readRoles(r, max(m.Epoch, 0))
+		tagged.Skip(r)
+	})
 }
 
 // rolesValue encodes the value of a member's target assignment record.
@@ -145,14 +140,12 @@ func rolesValue(tasks Roles) []byte {
 	return append(appendRoles(kind.NewValue(), tasks, false), 0)
 }
 
-func readTargetRoles(b []byte) (Roles, error) {
-	r, err := kind.Value(b)
-	if err != nil {
-		return Roles{}, err
-	}
-	tasks := readRoles(&r, 0)
-	tagged.Skip(&r)
-	return tasks, r.Complete()
+func readTargetRoles(b []byte) (tasks Roles, err error) {
+	err = kind.Decode(b, func(r *kbin.Reader) {
+		tasks = readRoles(r, 0)
+		tagged.Skip(r)
+	})
+	return tasks, err
 }
 
 // appendRoles appends the active, standby and warm-up task lists. If held is set, active tasks are written with their assignment epochs.

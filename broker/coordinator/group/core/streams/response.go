@@ -54,7 +54,7 @@ func (b *heartbeatStep) fillResponse(a *Response, m *Member, fresh bool) {
 	a.AcceptableRecoveryLag = b.recoveryLag()
 	changed := !b.old.Assigned.equal(m.Assigned)
 	owned := ownedBy(b.q)
-	if b.q.MemberEpoch == joining || changed || owned != nil && !(owned.in(m.Assigned) && m.Assigned.in(*owned)) {
+	if b.q.MemberEpoch == kind.Joining || changed || owned != nil && !(owned.in(m.Assigned) && m.Assigned.in(*owned)) {
 		a.ActiveTasks, a.StandbyTasks, a.WarmupTasks = taskIDs(m.Assigned[Active]), taskIDs(m.Assigned[Standby]), taskIDs(m.Assigned[Warmup])
 	}
 	b.addEndpoints(a, !kind.Same(b.old.Endpoint, m.Endpoint) || changed && m.Endpoint != nil, fresh)
@@ -101,9 +101,9 @@ func (b *heartbeatStep) addEndpoints(a *Response, changed, fresh bool) {
 		return
 	}
 	a.PartitionsByUserEndpoint = []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpoint{}
-	kind.Each(b.members, func(m *Member) {
+	for _, m := range b.members.Scan {
 		if m.Endpoint == nil {
-			return
+			continue
 		}
 		at := kmsg.NewStreamsGroupHeartbeatResponsePartitionsByUserEndpoint()
 		at.UserEndpoint = kmsg.Endpoint{Host: m.Endpoint.Host, Port: m.Endpoint.Port}
@@ -113,14 +113,14 @@ func (b *heartbeatStep) addEndpoints(a *Response, changed, fresh bool) {
 			at.StandbyPartitions = append(at.StandbyPartitions, kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition(p))
 		}
 		a.PartitionsByUserEndpoint = append(a.PartitionsByUserEndpoint, at)
-	})
+	}
 }
 
 // partitions returns the input partitions of tasks.
 func (b *heartbeatStep) partitions(tasks []Task) []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition {
 	list := []kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition{}
 	for _, s := range byID(b.topology) {
-		for _, topic := range slices.Compact(slices.Sorted(slices.Values(inputs(s)))) {
+		for _, topic := range kind.SortedSet(inputs(s)) {
 			p := kmsg.NewStreamsGroupHeartbeatResponsePartitionsByUserEndpointActivePartition()
 			p.Topic = topic
 			for _, t := range tasks {

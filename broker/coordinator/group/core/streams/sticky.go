@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"container/heap"
 	"slices"
+
+	"kvorum/broker/coordinator/group/core/assignor"
 )
 
 // Worker is a member as input for the assignor.
@@ -122,7 +124,7 @@ func newSticky(workers []Worker, work []Work, standbys int) *sticky {
 	for i := range workers {
 		byID[workers[i].ID], ids[i] = &workers[i], workers[i].ID
 	}
-	ids = javaOrder(ids, defaultBuckets)
+	ids = assignor.Names(ids)
 	s.groupByProcess(ids, byID)
 	for _, id := range ids {
 		s.recordPrevious(byID[id])
@@ -141,9 +143,9 @@ func (s *sticky) groupByProcess(ids []string, byID map[string]*Worker) {
 		names[i] = byID[id].Process
 		members[names[i]] = append(members[names[i]], id)
 	}
-	for _, name := range javaOrderComputed(names, bucketsFor(len(ids))) {
+	for _, name := range javaOrderComputed(names, len(ids)) {
 		p := &process{has: map[Task]struct{}{}}
-		for _, id := range javaOrder(members[name], defaultBuckets) {
+		for _, id := range assignor.Names(members[name]) {
 			s.assignees[id] = &assignee{process: p}
 			p.assignees = append(p.assignees, s.assignees[id])
 		}

@@ -91,13 +91,10 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 // workers returns the members as input for the assignor.
 func (g *Group) workers() []Worker {
 	workers := make([]Worker, 0, g.members.Len())
-	kind.Each(g.members, func(m *Member) {
-		w := Worker{ID: m.ID, Process: m.Process, Has: m.Assigned}
-		if o, _ := g.offsets.Get(m.ID); o != nil {
-			w.Offsets = o.at
-		}
-		workers = append(workers, w)
-	})
+	for _, m := range g.members.Scan {
+		o, _ := g.offsets.Get(m.ID)
+		workers = append(workers, Worker{ID: m.ID, Process: m.Process, Has: m.Assigned, Offsets: o.at})
+	}
 	return workers
 }
 

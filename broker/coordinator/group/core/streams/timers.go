@@ -19,12 +19,12 @@ const (
 
 // Begin implements kind.Group. It restarts all sessions.
 func (g *Group) Begin(t *kind.Turn) {
-	kind.Each(g.members, func(m *Member) {
+	for _, m := range g.members.Scan {
 		g.resetSession(t, m)
 		if m.State == Unrevoked && m.Epoch >= 0 {
 			t.SetTimer(RebalanceTimer, m.ID, m.RebalanceTimeoutMs)
 		}
-	})
+	}
 }
 
 func (g *Group) resetSession(t *kind.Turn, m *Member) {
@@ -63,7 +63,7 @@ func (g *Group) Fired(t *kind.Turn, timer logcore.Timer) {
 func (g *Group) fenceMember(t *kind.Turn, m *Member, why rebalancelog.Why, detail string) {
 	t.AddCause(m.Cause(why, detail))
 	stopTimers(t, m.ID)
-	g.deleteMember(t, m.ID)
+	t.Delete(m.ID, memberTypes...)
 	s := g.summary
 	s.epoch++
 	t.Write(kind.Key{Type: typeGroup, Group: g.id}, s.value())
@@ -78,21 +78,9 @@ func stopTimers(t *kind.Turn, member string) {
 	t.StopTimer(RebalanceTimer, member)
 }
 
-// deleteMember writes tombstones for a member's records.
-func (g *Group) deleteMember(t *kind.Turn, member string) {
-	for _, of := range []kind.Type{typeCurrent, typeMemberTarget, typeMember} {
-		t.Write(kind.Key{Type: of, Group: g.id, Part: member}, nil)
-	}
-}
-
 // HandleRequest implements kind.Group.
 func (g *Group) HandleRequest(t *kind.Turn, q kmsg.Request) {
-	switch q := q.(type) {
-	case *kmsg.StreamsGroupHeartbeatRequest:
-		t.Respond(g.heartbeat(t, q))
-	default:
-		panic("streams: unexpected request type for a streams group")
-	}
+	t.Respond(g.heartbeat(t, q.(*kmsg.StreamsGroupHeartbeatRequest)))
 }
 
 // HandleEvent implements kind.Group.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/protocol/errcode"
 )
 
@@ -32,8 +33,7 @@ func namesOf(t *Topology, of func(*subtopology) []string) []string {
 	for i := range t.Subtopologies {
 		list = append(list, of(&t.Subtopologies[i])...)
 	}
-	slices.Sort(list)
-	return slices.Compact(list)
+	return kind.SortedSet(list)
 }
 
 // inputs returns a subtopology's source topics and repartition source topics.

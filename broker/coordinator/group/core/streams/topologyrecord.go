@@ -24,10 +24,7 @@ func appendSubtopology(b []byte, s *subtopology) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(s.CopartitionGroups))
 	for _, c := range s.CopartitionGroups {
 		for _, indexes := range [][]int16{c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics} {
-			b = kbin.AppendCompactArrayLen(b, len(indexes))
-			for _, i := range indexes {
-				b = kbin.AppendInt16(b, i)
-			}
+			b = kind.AppendList(b, indexes, kbin.AppendInt16)
 		}
 		b = append(b, 0)
 	}
@@ -47,31 +44,30 @@ func appendTopics(b []byte, topics []kmsg.TopicInfo) []byte {
 	return b
 }
 
-func readTopology(b []byte) (*Topology, error) {
-	r, err := kind.Value(b)
+func readTopology(b []byte) (t *Topology, err error) {
+	err = kind.Decode(b, func(r *kbin.Reader) {
+		t = &Topology{Epoch: r.Int32(), Subtopologies: kind.ReadList(r, readSubtopology)}
+		tagged.Skip(r)
+	})
 	if err != nil {
 		return nil, err
 	}
-	t := &Topology{Epoch: r.Int32()}
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		s := subtopology{SubtopologyID: r.CompactString(), SourceTopics: readStrings(&r), SourceTopicRegex: readStrings(&r)}
-		s.StateChangelogTopics = readTopics(&r)
-		s.RepartitionSinkTopics = readStrings(&r)
-		s.RepartitionSourceTopics = readTopics(&r)
-		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-			c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
-			c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(&r), readIndexes(&r), readIndexes(&r)
-			tagged.Skip(&r)
-			s.CopartitionGroups = append(s.CopartitionGroups, c)
-		}
-		tagged.Skip(&r)
-		t.Subtopologies = append(t.Subtopologies, s)
-	}
-	tagged.Skip(&r)
-	if err := r.Complete(); err != nil {
-		return nil, err
-	}
 	return t, checkTopology(t)
+}
+
+func readSubtopology(r *kbin.Reader) subtopology {
+	s := subtopology{SubtopologyID: r.CompactString(), SourceTopics: kind.ReadStrings(r), SourceTopicRegex: kind.ReadStrings(r)}
+	s.StateChangelogTopics = readTopics(r)
+	s.RepartitionSinkTopics = kind.ReadStrings(r)
+	s.RepartitionSourceTopics = readTopics(r)
+	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
+		c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
+		c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(r), readIndexes(r), readIndexes(r)
+		tagged.Skip(r)
+		s.CopartitionGroups = append(s.CopartitionGroups, c)
+	}
+	tagged.Skip(r)
+	return s
 }
 
 func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
@@ -87,23 +83,7 @@ func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
 }
 
 func appendStrings(b []byte, list []string) []byte {
-	b = kbin.AppendCompactArrayLen(b, len(list))
-	for _, s := range list {
-		b = kbin.AppendCompactString(b, s)
-	}
-	return b
+	return kind.AppendList(b, list, kbin.AppendCompactString)
 }
 
-func readStrings(r *kbin.Reader) (list []string) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		list = append(list, r.CompactString())
-	}
-	return list
-}
-
-func readIndexes(r *kbin.Reader) (list []int16) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		list = append(list, r.Int16())
-	}
-	return list
-}
+func readIndexes(r *kbin.Reader) []int16 { return kind.ReadList(r, (*kbin.Reader).Int16) }
