@@ -21,7 +21,7 @@ type partition struct {
 	replica *replica.Partition
 	epoch   kafka.LeaderEpoch
 	ctx     context.Context
-	cancel  context.CancelCauseFunc
+	cancel  context.CancelCauseFunc // stops the loop; callers that are waiting for it receive the cause
 
 	calls  chan func()
 	loaded chan struct{} // closed when the loop starts accepting calls
@@ -60,9 +60,6 @@ func newPartition(s *Shares, k Key, name kafka.TopicPartition, r *replica.Partit
 	p.ctx, p.cancel = context.WithCancelCause(s.ctx)
 	return p
 }
-
-// stop stops the loop. Callers that are waiting for it receive the given cause.
-func (p *partition) stop(why error) { p.cancel(why) }
 
 // signal wakes the loop so that it rechecks its state.
 func (p *partition) signal() {

@@ -134,7 +134,7 @@ func (s *Shares) getOrStart(k Key, name kafka.TopicPartition) (*partition, error
 	if p := s.partitions[k]; p != nil && p.epoch >= epoch {
 		return p, nil
 	} else if p != nil {
-		p.stop(errNotLeader)
+		p.cancel(errNotLeader)
 	}
 	if s.closed {
 		return nil, errNotLeader
@@ -163,10 +163,6 @@ func (s *Shares) Follow(c *image.Changes) {
 	if len(s.partitions) == 0 {
 		return
 	}
-	type partitionKey struct {
-		topic     kafka.TopicID
-		partition kafka.PartitionID
-	}
 	led := map[partitionKey]kafka.LeaderEpoch{}
 	for t := range c.Topics() {
 		for p := range t.Partitions() {
@@ -179,7 +175,7 @@ func (s *Shares) Follow(c *image.Changes) {
 	}
 	for k, p := range s.partitions {
 		if epoch, changed := led[partitionKey{k.Topic, k.Partition}]; changed && epoch != p.epoch {
-			p.stop(errNotLeader)
+			p.cancel(errNotLeader)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func TestFailedLoadBacksOff(t *testing.T) {
 			p := newPartition(s, Key{Group: "g"}, kafka.TopicPartition{}, nil, 1)
 			s.tasks.Go(p.run)
 			if stopped {
-				p.stop(errNotLeader)
+				p.cancel(errNotLeader)
 				want = 0
 			}
 			<-p.ended

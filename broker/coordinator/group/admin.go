@@ -15,55 +15,15 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// OffsetFetch reads the committed offsets of one group (before v8) or of several groups. With RequireStable, it waits until all earlier offset
-// commits are committed in the log, and it reports offsets that are pending in open transactions. For v10, the handler has already resolved each
-// topic ID to its name.
+// OffsetFetch reads the committed offsets of groups. The handler has already converted the request to the v8 form, and resolved each topic ID to its
+// name. With RequireStable, it waits until all earlier offset commits are committed in the log, and it reports offsets that are pending in open transactions.
 func (g *Groups) OffsetFetch(ctx context.Context, c core.Client, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
 	a := kmsg.NewPtrOffsetFetchResponse()
 	a.Version = q.Version
-	if q.Version >= 8 {
-		for i := range q.Groups {
-			a.Groups = append(a.Groups, g.fetch(ctx, c, &q.Groups[i], q.RequireStable))
-		}
-		return a
-	}
-	one := kmsg.OffsetFetchRequestGroup{Group: q.Group}
-	if q.Topics != nil {
-		one.Topics = make([]kmsg.OffsetFetchRequestGroupTopic, 0, len(q.Topics))
-	}
-	for _, t := range q.Topics {
-		one.Topics = append(one.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
-	}
-	r := g.fetch(ctx, c, &one, q.RequireStable)
-	a.ErrorCode = r.ErrorCode
-	if r.ErrorCode != 0 && q.Version < 2 {
-		r.Topics = failedTopics(one.Topics, r.ErrorCode) // these versions have no top-level error code
-	}
-	for _, t := range r.Topics {
-		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition{
-				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata, ErrorCode: p.ErrorCode,
-			})
-		}
-		a.Topics = append(a.Topics, topic)
+	for i := range q.Groups {
+		a.Groups = append(a.Groups, g.fetch(ctx, c, &q.Groups[i], q.RequireStable))
 	}
 	return a
-}
-
-func failedTopics(topics []kmsg.OffsetFetchRequestGroupTopic, code int16) []kmsg.OffsetFetchResponseGroupTopic {
-	var failed []kmsg.OffsetFetchResponseGroupTopic
-	for _, t := range topics {
-		r := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			none := ""
-			r.Partitions = append(r.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-				Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: &none, ErrorCode: code,
-			})
-		}
-		failed = append(failed, r)
-	}
-	return failed
 }
 
 func (g *Groups) fetch(ctx context.Context, c core.Client, q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.OffsetFetchResponseGroup {
@@ -83,23 +43,14 @@ func (g *Groups) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsReque
 	a := kmsg.NewPtrDescribeGroupsResponse()
 	a.Version = q.Version
 	for _, id := range q.Groups {
-		a.Groups = append(a.Groups, g.describe(ctx, q.Version, id))
+		d, code := g.readGroup(ctx, id, func(s *core.State) kmsg.DescribeGroupsResponseGroup { return s.Describe(q.Version, id) })
+		if code != errcode.None {
+			d = kmsg.NewDescribeGroupsResponseGroup()
+			d.Group, d.ErrorCode = id, int16(code)
+		}
+		a.Groups = append(a.Groups, d)
 	}
 	return a
-}
-
-func (g *Groups) describe(ctx context.Context, version int16, id string) kmsg.DescribeGroupsResponseGroup {
-	p, err := g.PartitionOf(id)
-	code := errcode.CodeOf(err)
-	if err == nil {
-		var found kmsg.DescribeGroupsResponseGroup
-		if code = g.read(ctx, p, func(s *core.State) { found = s.Describe(version, id) }); code == errcode.None {
-			return found
-		}
-	}
-	d := kmsg.NewDescribeGroupsResponseGroup()
-	d.Group, d.ErrorCode = id, int16(code)
-	return d
 }
 
 // ListGroups lists the groups of all partitions that this broker leads. If a partition is still loading, the whole request fails with
@@ -111,8 +62,7 @@ func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kms
 	a.Groups = []kmsg.ListGroupsResponseGroup{}
 	states, types := core.NewListFilter(q.StatesFilter), core.NewListFilter(q.TypesFilter)
 	for _, p := range g.Led() {
-		var found []kmsg.ListGroupsResponseGroup
-		code := g.read(ctx, p, func(s *core.State) { found = s.List(states, types) })
+		found, code := g.read(ctx, p, func(s *core.State) []kmsg.ListGroupsResponseGroup { return s.List(states, types) })
 		switch code {
 		case errcode.None:
 			a.Groups = append(a.Groups, found...)
@@ -136,7 +86,10 @@ func (g *Groups) Count(ctx context.Context) (core.Counts, bool) {
 		},
 	}
 	for _, p := range g.Led() {
-		code := g.read(ctx, p, func(s *core.State) { s.Count(&counts) })
+		_, code := g.read(ctx, p, func(s *core.State) any {
+			s.Count(&counts)
+			return nil
+		})
 		if code == errcode.CoordinatorNotAvailable { // the loop may still update counts, so do not return it
 			return core.Counts{}, false
 		}

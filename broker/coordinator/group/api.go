@@ -17,10 +17,6 @@ import (
 // dispatch sends a request for one group to the group's partition and waits for the response. If ctx is done first, the request may still be
 // executed.
 func (g *Groups) dispatch(ctx context.Context, id string, c core.Client, q kmsg.Request) kmsg.Response {
-	p, err := g.PartitionOf(id)
-	if err != nil {
-		return Response(q, nil, errcode.CodeOf(err))
-	}
 	var random [16]byte
 	switch q := q.(type) {
 	case *kmsg.JoinGroupRequest:
@@ -30,8 +26,17 @@ func (g *Groups) dispatch(ctx context.Context, id string, c core.Client, q kmsg.
 			random = g.uuid()
 		}
 	}
-	a, code := g.Submit(ctx, p, Request(c, random, q))
+	a, code := g.submit(ctx, id, Request(c, random, q))
 	return Response(q, a, code)
+}
+
+// submit is like Submit for the partition that stores a group.
+func (g *Groups) submit(ctx context.Context, id string, r logcore.Request) (any, errcode.Code) {
+	p, err := g.PartitionOf(id)
+	if err != nil {
+		return nil, errcode.CodeOf(err)
+	}
+	return g.Submit(ctx, p, r)
 }
 
 // PartitionOf returns the partition of __consumer_offsets that stores a group. As in Apache Kafka, the error is NOT_COORDINATOR until the topic exists.

@@ -30,60 +30,39 @@ func (g *Groups) ConsumerGroupDescribe(ctx context.Context, q *kmsg.ConsumerGrou
 	a := kmsg.NewPtrConsumerGroupDescribeResponse()
 	a.Version = q.Version
 	for _, id := range q.Groups {
-		a.Groups = append(a.Groups, g.describeConsumers(ctx, id))
+		d, code := g.describe(ctx, id, func(s *core.State) kmsg.ConsumerGroupDescribeResponseGroup {
+			return s.DescribeConsumers(g.config.Load(), id)
+		})
+		if code != errcode.None {
+			d = kmsg.NewConsumerGroupDescribeResponseGroup()
+			d.Group, d.ErrorCode = id, int16(code)
+		}
+		a.Groups = append(a.Groups, d)
 	}
 	return a
-}
-
-func (g *Groups) describeConsumers(ctx context.Context, id string) kmsg.ConsumerGroupDescribeResponseGroup {
-	d := kmsg.NewConsumerGroupDescribeResponseGroup()
-	d.Group = id
-	if id == "" {
-		d.ErrorCode = int16(errcode.InvalidGroupID)
-		return d
-	}
-	p, err := g.PartitionOf(id)
-	code := errcode.CodeOf(err)
-	if err == nil {
-		var found kmsg.ConsumerGroupDescribeResponseGroup
-		if code = g.read(ctx, p, func(s *core.State) { found = s.DescribeConsumers(g.config.Load(), id) }); code == errcode.None {
-			return found
-		}
-	}
-	d.ErrorCode = int16(code)
-	return d
 }
 
 // runTask executes a task that a group has requested. It logs the reason for a rebalance, initializes or verifies partitions at the share
 // coordinators, or resolves regular expressions, which can be slow if there are many topics. ctx is canceled when the broker stops coordinating the
 // partition.
 func (g *Groups) runTask(ctx context.Context, p kafka.PartitionID, _ kafka.LeaderEpoch, task any) {
-	if r, ok := task.(core.Rebalanced); ok {
-		g.Logger.Info("group rebalanced", "group", r.Group, "epoch", r.Epoch, "members", r.Members, "reason", r.Reason())
-		return
-	}
-	if l, ok := task.(core.Lowering); ok {
-		g.Logger.Warn("lowered a committed offset because the partition has lost records", "group", l.Group, "partition", l.TopicPartition,
-			"from", l.From.Offset, "to", l.To, "leader_epoch", l.From.Evidence.Epoch)
-		return
-	}
-	if task, ok := task.(share.Initialize); ok {
+	switch task := task.(type) {
+	case core.Rebalanced:
+		g.Logger.Info("group rebalanced", "group", task.Group, "epoch", task.Epoch, "members", task.Members, "reason", task.Reason())
+	case core.Lowering:
+		g.Logger.Warn("lowered a committed offset because the partition has lost records", "group", task.Group, "partition", task.TopicPartition,
+			"from", task.From.Offset, "to", task.To, "leader_epoch", task.From.Evidence.Epoch)
+	case share.Initialize:
 		g.tasks.Go(func() { g.initialize(ctx, p, task) })
-		return
-	}
-	if task, ok := task.(share.Verify); ok {
+	case share.Verify:
 		g.tasks.Go(func() { g.verify(ctx, p, task) })
-		return
+	case consumer.LookUp:
+		g.tasks.Go(func() {
+			topics := g.config.Load().Topics
+			found := consumer.LookUpResult{Offset: topics.Offset(), AtMs: g.Clock.Now().UnixMilli()}
+			if found.Topics = consumer.Match(task, topics, func() bool { return ctx.Err() != nil }); found.Topics != nil {
+				g.Submit(ctx, p, logcore.Request{Event: core.GroupEvent{Group: task.Group, Event: found}})
+			}
+		})
 	}
-	lookup, ok := task.(consumer.LookUp)
-	if !ok {
-		return
-	}
-	g.tasks.Go(func() {
-		topics := g.config.Load().Topics
-		found := consumer.LookUpResult{Offset: topics.Offset(), AtMs: g.Clock.Now().UnixMilli()}
-		if found.Topics = consumer.Match(lookup, topics, func() bool { return ctx.Err() != nil }); found.Topics != nil {
-			g.Submit(ctx, p, logcore.Request{Event: core.GroupEvent{Group: lookup.Group, Event: found}})
-		}
-	})
 }

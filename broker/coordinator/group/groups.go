@@ -92,11 +92,26 @@ func (g *Groups) uuid() (b [16]byte) {
 	return b
 }
 
-// read calls f with the committed state of a partition.
-func (g *Groups) read(ctx context.Context, p kafka.PartitionID, f func(*core.State)) errcode.Code {
-	_, code := g.Submit(ctx, p, logcore.Request{Read: func(s logcore.State) any {
-		f(s.(*core.Core).State)
-		return nil
-	}})
-	return code
+// read returns the result of f for the committed state of a partition. f may still run after an error.
+func (g *Groups) read[T any](ctx context.Context, p kafka.PartitionID, f func(*core.State) T) (T, errcode.Code) {
+	response, code := g.Submit(ctx, p, logcore.Request{Read: func(s logcore.State) any { return f(s.(*core.Core).State) }})
+	found, _ := response.(T)
+	return found, code
+}
+
+// readGroup is like read for the partition that stores a group.
+func (g *Groups) readGroup[T any](ctx context.Context, id string, f func(*core.State) T) (found T, _ errcode.Code) {
+	p, err := g.PartitionOf(id)
+	if err != nil {
+		return found, errcode.CodeOf(err)
+	}
+	return g.read(ctx, p, f)
+}
+
+// describe is like readGroup for the description of a non-classic group, whose ID cannot be empty.
+func (g *Groups) describe[T any](ctx context.Context, id string, f func(*core.State) T) (found T, _ errcode.Code) {
+	if id == "" {
+		return found, errcode.InvalidGroupID
+	}
+	return g.readGroup(ctx, id, f)
 }

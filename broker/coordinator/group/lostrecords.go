@@ -199,16 +199,12 @@ func (g *Groups) lower(ctx context.Context, id string, lost []offsetCheck) errco
 	if len(lost) == 0 {
 		return errcode.None
 	}
-	p, err := g.PartitionOf(id)
-	if err != nil {
-		return errcode.CodeOf(err)
-	}
 	var event core.LowerOffsets
 	for _, o := range lost {
 		event = append(event, core.Lowering{Group: id, TopicPartition: o.TopicPartition, From: o.Committed, To: o.end})
 		o.Response.Offset = int64(o.end)
 		o.Response.LeaderEpoch = int32(kafka.NoEpoch)
 	}
-	_, code := g.Submit(ctx, p, logcore.Request{Event: event})
+	_, code := g.submit(ctx, id, logcore.Request{Event: event})
 	return code
 }

@@ -6,8 +6,6 @@ import (
 
 	"kvorum/broker/coordinator/group/core"
 	logcore "kvorum/broker/coordinator/statelog/core"
-	"kvorum/internal/kafka"
-	"kvorum/protocol/errcode"
 )
 
 // memberCountInterval is the maximum age of the member count that determines heartbeat intervals.
@@ -36,17 +34,10 @@ func (g *Groups) onNote(n logcore.Note) {
 func (g *Groups) count() {
 	total := 0
 	for _, p := range g.Led() {
-		total += g.memberCount(p)
+		members, _ := g.read(context.Background(), p, (*core.State).ModernMemberCount)
+		total += members
 	}
 	if total != g.config.Load().TotalMembers {
 		g.Configure(func(c *core.Config) { c.TotalMembers = total })
 	}
-}
-
-func (g *Groups) memberCount(p kafka.PartitionID) int {
-	members, code := g.Submit(context.Background(), p, logcore.Request{Read: func(s logcore.State) any { return s.(*core.Core).ModernMemberCount() }})
-	if code != errcode.None {
-		return 0
-	}
-	return members.(int)
 }

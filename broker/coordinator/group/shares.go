@@ -51,11 +51,10 @@ func (g *Groups) ShareGroupHeartbeat(ctx context.Context, c core.Client, q *kmsg
 // awaitInitialized waits until the share coordinators have initialized a share group's pending partitions. It returns false if no partitions are
 // pending or if the wait times out.
 func (g *Groups) awaitInitialized(ctx context.Context, id string) bool {
-	p, err := g.PartitionOf(id)
 	start := g.Clock.Now()
-	for waited := false; err == nil && g.Clock.Now().Sub(start) < initializeTimeout; waited = true {
-		initializing, code := g.Submit(ctx, p, logcore.Request{Read: func(s logcore.State) any { return s.(*core.Core).IsInitializing(id) }})
-		if code != errcode.None || initializing == false {
+	for waited := false; g.Clock.Now().Sub(start) < initializeTimeout; waited = true {
+		initializing, code := g.readGroup(ctx, id, func(s *core.State) bool { return s.IsInitializing(id) })
+		if code != errcode.None || !initializing {
 			return waited && code == errcode.None
 		}
 		clock.Sleep(ctx, 10*time.Millisecond)
@@ -68,38 +67,19 @@ func (g *Groups) ShareGroupDescribe(ctx context.Context, q *kmsg.ShareGroupDescr
 	a := kmsg.NewPtrShareGroupDescribeResponse()
 	a.Version = q.Version
 	for _, id := range q.GroupIDs {
-		a.Groups = append(a.Groups, g.describeShare(ctx, id))
+		d, code := g.describe(ctx, id, func(s *core.State) kmsg.ShareGroupDescribeResponseGroup { return s.DescribeShare(g.config.Load(), id) })
+		if code != errcode.None {
+			d = kmsg.NewShareGroupDescribeResponseGroup()
+			d.GroupID, d.ErrorCode = id, int16(code)
+		}
+		a.Groups = append(a.Groups, d)
 	}
 	return a
 }
 
-func (g *Groups) describeShare(ctx context.Context, id string) kmsg.ShareGroupDescribeResponseGroup {
-	d := kmsg.NewShareGroupDescribeResponseGroup()
-	if d.GroupID = id; id == "" {
-		d.ErrorCode = int16(errcode.InvalidGroupID)
-		return d
-	}
-	p, err := g.PartitionOf(id)
-	code := errcode.CodeOf(err)
-	if err == nil {
-		var found kmsg.ShareGroupDescribeResponseGroup
-		if code = g.read(ctx, p, func(s *core.State) { found = s.DescribeShare(g.config.Load(), id) }); code == errcode.None {
-			return found
-		}
-	}
-	d.ErrorCode = int16(code)
-	return d
-}
-
 // SharePartitions returns the partitions that a share group has started to consume, or nil if the group does not exist.
-func (g *Groups) SharePartitions(ctx context.Context, id string) (parts share.Parts, _ errcode.Code) {
-	p, err := g.PartitionOf(id)
-	if err != nil {
-		return nil, errcode.CodeOf(err)
-	}
-	found, code := g.Submit(ctx, p, logcore.Request{Read: func(s logcore.State) any { return s.(*core.Core).SharePartitions(id) }})
-	parts, _ = found.(share.Parts)
-	return parts, code
+func (g *Groups) SharePartitions(ctx context.Context, id string) (share.Parts, errcode.Code) {
+	return g.readGroup(ctx, id, func(s *core.State) share.Parts { return s.SharePartitions(id) })
 }
 
 // AlterShareGroupOffsets resets the start offsets of a share group that is empty or does not exist yet.
@@ -125,7 +105,7 @@ func (g *Groups) AlterShareGroupOffsets(
 		for j := range a.Topics[i].Partitions {
 			r := &a.Topics[i].Partitions[j]
 			if err := rejected[topicPartition{a.Topics[i].TopicID, r.Partition}]; err != nil && r.ErrorCode == 0 {
-				r.ErrorCode, r.ErrorMessage = errorCodeAndMessage(err)
+				r.ErrorCode, r.ErrorMessage = share.CodeAndMessage(err)
 			}
 		}
 	}
@@ -159,7 +139,7 @@ func (g *Groups) DeleteShareGroupOffsets(
 		r := kmsg.NewDeleteShareGroupOffsetsResponseTopic()
 		r.Topic, r.TopicID = t.Name, t.ID
 		if err := failed[t.ID]; err != nil {
-			r.ErrorCode, r.ErrorMessage = errorCodeAndMessage(err)
+			r.ErrorCode, r.ErrorMessage = share.CodeAndMessage(err)
 		} else {
 			forgotten = append(forgotten, t)
 		}
@@ -173,15 +153,14 @@ func (g *Groups) DeleteShareGroupOffsets(
 // error responses for the rest.
 func (g *Groups) deleteShareState(ctx context.Context, c core.Client, p kafka.PartitionID, ids []string) (ready []string,
 	rejected []kmsg.DeleteGroupsResponseGroup) {
-	found := map[string]bool{}
-	shares := found
-	if g.read(ctx, p, func(s *core.State) {
+	// If the read fails, the group types are unknown, and the deletion will fail too.
+	shares, _ := g.read(ctx, p, func(s *core.State) map[string]bool {
+		found := map[string]bool{}
 		for _, id := range ids {
 			found[id] = s.IsShareGroup(id)
 		}
-	}) != errcode.None {
-		shares = nil // the group types are unknown; the deletion will fail too
-	}
+		return found
+	})
 	for _, id := range ids {
 		code := int16(0)
 		if shares[id] {
@@ -194,9 +173,7 @@ func (g *Groups) deleteShareState(ctx context.Context, c core.Client, p kafka.Pa
 		if code == 0 {
 			ready = append(ready, id)
 		} else {
-			r := kmsg.NewDeleteGroupsResponseGroup()
-			r.Group, r.ErrorCode = id, code
-			rejected = append(rejected, r)
+			rejected = append(rejected, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: code})
 		}
 	}
 	return ready, rejected
@@ -214,15 +191,6 @@ func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c core.Clien
 	response, code := g.Submit(ctx, p, Request(c, [16]byte{}, q))
 	a, _ = response.(A)
 	return p, a, code
-}
-
-func errorCodeAndMessage(err error) (int16, *string) {
-	code, message := errcode.From(err)
-	if message == nil {
-		text := code.Message()
-		message = &text
-	}
-	return int16(code), message
 }
 
 // topicPartition identifies a partition by topic ID.

@@ -23,10 +23,7 @@ type Summary struct {
 func (g *Groups) Summaries(ctx context.Context, limit int) []Summary {
 	var ids []string
 	for _, p := range g.Led() {
-		var found []kmsg.ListGroupsResponseGroup
-		if g.read(ctx, p, func(s *core.State) { found = s.List(nil, nil) }) != errcode.None {
-			continue // the partition's loop may still write to found
-		}
+		found, _ := g.read(ctx, p, func(s *core.State) []kmsg.ListGroupsResponseGroup { return s.List(nil, nil) })
 		for _, listed := range found {
 			ids = append(ids, listed.Group)
 		}
@@ -47,16 +44,12 @@ func (g *Groups) Summaries(ctx context.Context, limit int) []Summary {
 // summarize returns false if the group's partition is unavailable. Unlike OffsetFetch, it does not wait until a new coordinator's log is committed, which
 // would leave no time for the other groups. The offsets can therefore be older than the latest commit just after a failover.
 func (g *Groups) summarize(ctx context.Context, id string) (Summary, bool) {
-	p, err := g.PartitionOf(id)
-	if err != nil {
-		return Summary{}, false
-	}
 	var members int
-	var fetched kmsg.OffsetFetchResponseGroup
-	read := func(s *core.State) {
-		members, fetched = s.Members(id), s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: id}, false)
-	}
-	if g.read(ctx, p, read) != errcode.None || errcode.Code(fetched.ErrorCode) != errcode.None {
+	fetched, code := g.readGroup(ctx, id, func(s *core.State) kmsg.OffsetFetchResponseGroup {
+		members = s.Members(id)
+		return s.FetchOffsets(&kmsg.OffsetFetchRequestGroup{Group: id}, false)
+	})
+	if code != errcode.None || errcode.Code(fetched.ErrorCode) != errcode.None {
 		return Summary{}, false
 	}
 	summary := Summary{ID: id, Members: members, Offsets: map[kafka.TopicPartition]kafka.Offset{}}

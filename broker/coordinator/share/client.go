@@ -90,9 +90,7 @@ func (c *Client) try(ctx context.Context, ops []core.Op, results []core.Result, 
 	}
 	var wg sync.WaitGroup
 	for to, mine := range byBroker {
-		for len(mine) > 0 {
-			some := mine[:min(len(mine), maxOpsPerRequest)]
-			mine = mine[len(some):]
+		for some := range slices.Chunk(mine, maxOpsPerRequest) {
 			wg.Go(func() { c.send(ctx, to, ops, results, some) })
 		}
 	}

@@ -2,6 +2,7 @@ package statelog
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"kvorum/broker/coordinator/statelog/core"
@@ -60,12 +61,7 @@ func (r *Runtime) Send(e core.Event) {
 func (r *Runtime) Led() []kafka.PartitionID {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
-	led := make([]kafka.PartitionID, 0, len(r.shards))
-	for p := range r.shards {
-		led = append(led, p)
-	}
-	slices.Sort(led)
-	return led
+	return slices.Sorted(maps.Keys(r.shards))
 }
 
 func (r *Runtime) shard(p kafka.PartitionID) (*shard, errcode.Code) {

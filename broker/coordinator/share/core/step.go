@@ -140,15 +140,13 @@ func (t *step) snapshotCold() {
 // firstNeededOffset returns the offset of the oldest record that the state depends on.
 func (t *step) firstNeededOffset() kafka.Offset {
 	first := t.end
-	t.parts.Scan(func(_ string, d *partitionState) bool {
+	for _, d := range t.parts.Scan {
 		first = min(first, d.at)
-		return true
-	})
+	}
 	if planted.Is(planted.PruneToLatest) {
-		t.parts.Scan(func(_ string, d *partitionState) bool {
+		for _, d := range t.parts.Scan {
 			first = max(first, d.at)
-			return true
-		})
+		}
 	}
 	return first
 }

@@ -149,8 +149,7 @@ func stateBatches(list []Batch) []kmsg.ReadShareGroupStateResponseTopicPartition
 
 // encodeError returns the error code and message for a response. Like Apache Kafka, it also sends the default message.
 func encodeError(err error) (code int16, message *string) {
-	var e *errcode.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*errcode.Error](err); ok {
 		return int16(e.Code), &e.Message
 	}
 	return int16(errcode.CodeOf(err)), nil

@@ -59,13 +59,12 @@ func (f *Filter) matches(e *entry, state string, wallMs int64) bool {
 // List returns the transactional IDs that match f, in sorted order. s must have been created by New.
 func List(s logcore.State, f Filter, wallMs int64) []kmsg.ListTransactionsResponseTransactionState {
 	var found []kmsg.ListTransactionsResponseTransactionState
-	s.(*state).entries.Scan(func(id string, e *entry) bool {
+	for id, e := range s.(*state).entries.Scan {
 		if state := s.(*state).nameOf(e); f.matches(e, state, wallMs) {
 			found = append(found, kmsg.ListTransactionsResponseTransactionState{
 				TransactionalID: id, ProducerID: int64(e.current.ID), TransactionState: state,
 			})
 		}
-		return true
-	})
+	}
 	return found
 }

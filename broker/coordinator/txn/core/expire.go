@@ -1,10 +1,6 @@
 package core
 
-import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	logcore "kvorum/broker/coordinator/statelog/core"
-)
+import logcore "kvorum/broker/coordinator/statelog/core"
 
 // These limits bound the IDs that one expiration step scans and removes, so that client requests can run between steps.
 const (
@@ -40,10 +36,4 @@ func (t *step) expire(from string) {
 	t.timer(expiryTimer, next, after)
 }
 
-func (e *entry) idle() bool {
-	switch e.state {
-	case kmsg.TransactionStateEmpty, kmsg.TransactionStateCompleteCommit, kmsg.TransactionStateCompleteAbort:
-		return true
-	}
-	return false
-}
+func (e *entry) idle() bool { return !e.open() && !e.ending() }

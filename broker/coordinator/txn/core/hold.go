@@ -18,9 +18,7 @@ const (
 	briefMs = 2
 )
 
-// queue contains held requests in arrival order. It is immutable once it is stored in a State.
-type queue struct{ requests []held }
-
+// held is a request that waits for a transaction to complete.
 type held struct {
 	token   logcore.Token
 	event   logcore.Event
@@ -33,40 +31,34 @@ func (t *step) hold(token logcore.Token, id string, e logcore.Event) {
 	if add, ok := e.(Add); ok && add.Brief {
 		after = briefMs
 	}
-	var before []held
-	if q, waits := t.held.Get(id); waits {
-		before = q.requests
-	}
+	before, _ := t.held.Get(id)
 	t.keep(id, append(slices.Clip(before), held{token, e, t.env.NowMs + after}))
 }
 
 // keep stores the held requests and sets a timer for the earliest deadline.
 func (t *step) keep(id string, requests []held) {
 	first := slices.MinFunc(requests, func(a, b held) int { return cmp.Compare(a.untilMs, b.untilMs) })
-	t.held.Set(id, &queue{requests})
+	t.held.Set(id, requests)
 	t.timer(heldTimer, id, first.untilMs-t.env.NowMs)
 }
 
 // release processes the held requests after the transaction has completed.
 func (t *step) release(id string) {
-	q, waits := t.held.Delete(id)
+	requests, waits := t.held.Delete(id)
 	if !waits {
 		return
 	}
 	t.stop(heldTimer, id)
-	for _, r := range q.requests {
+	for _, r := range requests {
 		t.handle(r.token, r.event)
 	}
 }
 
 // expireHeld fails the held requests whose deadline has passed with CONCURRENT_TRANSACTIONS.
 func (t *step) expireHeld(id string) {
-	q, waits := t.held.Delete(id)
-	if !waits {
-		return
-	}
+	requests, _ := t.held.Delete(id)
 	var stay []held
-	for _, r := range q.requests {
+	for _, r := range requests {
 		if r.untilMs > t.env.NowMs {
 			stay = append(stay, r)
 		} else {
@@ -85,12 +77,12 @@ func (t *step) forgetFailed(requests []logcore.Failed) {
 		failed[r.Token] = true
 	}
 	for _, id := range t.held.Keys() {
-		q, _ := t.held.Get(id)
-		switch stay := slices.DeleteFunc(slices.Clone(q.requests), func(r held) bool { return failed[r.token] }); {
+		requests, _ := t.held.Get(id)
+		switch stay := slices.DeleteFunc(slices.Clone(requests), func(r held) bool { return failed[r.token] }); {
 		case len(stay) == 0:
 			t.held.Delete(id)
 			t.stop(heldTimer, id)
-		case len(stay) < len(q.requests):
+		case len(stay) < len(requests):
 			t.keep(id, stay)
 		}
 	}

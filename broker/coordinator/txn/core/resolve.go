@@ -55,12 +55,11 @@ func (t *step) resolve(token logcore.Token, q Resolve) {
 }
 
 // findInDoubt returns the in-doubt entry of a producer, or nil if there is none.
-func (t *step) findInDoubt(p Producer) (found *entry) {
-	t.entries.Scan(func(_ string, e *entry) bool {
+func (t *step) findInDoubt(p Producer) *entry {
+	for _, e := range t.entries.Scan {
 		if e.current == p && t.inDoubt(e) {
-			found = e
+			return e
 		}
-		return found == nil
-	})
-	return found
+	}
+	return nil
 }

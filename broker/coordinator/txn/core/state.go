@@ -15,8 +15,8 @@ import (
 type state struct {
 	end     kafka.Offset
 	entries btree.Map[string, *entry] // by transactional ID
-	// held contains the requests that are waiting for a transactional ID's transaction to complete.
-	held btree.Map[string, *queue]
+	// held contains the requests that are waiting for a transactional ID's transaction to complete, in arrival order. The lists are immutable.
+	held btree.Map[string, []held]
 	// lost is the offset at which records are missing. If an ID's latest record is before it, the outcome of its transaction is unknown (see inDoubt).
 	lost kafka.Offset
 }

@@ -146,7 +146,7 @@ func (t *step) handle(token logcore.Token, e logcore.Event) {
 
 // resume continues the transactions that the previous coordinator left unfinished.
 func (t *step) resume() {
-	t.entries.Scan(func(_ string, e *entry) bool {
+	for _, e := range t.entries.Scan {
 		switch {
 		case t.inDoubt(e):
 		case e.ending() && !planted.Is(planted.ForgetDecisions):
@@ -158,8 +158,7 @@ func (t *step) resume() {
 			left := e.startMs + int64(e.timeoutMs) - t.env.WallMs
 			t.startTimeout(e, min(left, int64(e.timeoutMs)))
 		}
-		return true
-	})
+	}
 	t.timer(expiryTimer, "", t.world.ExpiryCheckMs)
 }
 
