@@ -2,6 +2,7 @@ package handler
 
 import (
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -77,6 +78,11 @@ func (c *call) mayAny(operation kmsg.ACLOperation, resource kmsg.ACLResourceType
 
 func (c *call) mayTopic(operation kmsg.ACLOperation, name string) bool {
 	return c.may(operation, kmsg.ACLResourceTypeTopic, name)
+}
+
+// mayDescribeTopics reports whether the client may describe all of the topics.
+func (c *call) mayDescribeTopics(names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, name) })
 }
 
 func (c *call) mayGroup(operation kmsg.ACLOperation, name string) bool {

@@ -130,9 +130,10 @@ func (h *Handlers) validateLocally(c *call, a *alteration) *errcode.Error {
 		return h.checkBroker(a.resource, a.keys, a.change)
 	case a.resource.Type == image.ResourceBrokerLogger && a.loggers:
 		return h.checkLoggers(c, a.resource, a.keys)
-	default:
-		return checkType(a.resource)
+	case a.resource.Type == image.ResourceTopic, a.resource.Type == image.ResourceClientMetrics, a.resource.Type == image.ResourceGroup:
+		return nil
 	}
+	return errcode.New(errcode.InvalidRequest, "Unknown resource type %d", int8(a.resource.Type))
 }
 
 func resourceOf(t kmsg.ConfigResourceType, name string) image.Resource {
@@ -176,23 +177,13 @@ func replacementOf(requested *kmsg.AlterConfigsRequestResource) alteration {
 
 // checkKeys rejects duplicate keys and keys without a value.
 func checkKeys(names, nulls []string) *errcode.Error {
-	sorted := slices.Clone(names)
-	slices.Sort(sorted)
 	switch {
-	case len(slices.Compact(sorted)) < len(names):
+	case len(slices.Compact(slices.Sorted(slices.Values(names)))) < len(names):
 		return errDuplicateKey
 	case len(nulls) > 0:
 		return errcode.New(errcode.InvalidRequest, "Null value not supported for : %s", strings.Join(nulls, ", "))
 	}
 	return nil
-}
-
-func checkType(r image.Resource) *errcode.Error {
-	switch r.Type {
-	case image.ResourceTopic, image.ResourceClientMetrics, image.ResourceGroup:
-		return nil
-	}
-	return errcode.New(errcode.InvalidRequest, "Unknown resource type %d", int8(r.Type))
 }
 
 // checkLoggers validates a change of logger levels. Every logger name is rejected, because a kvorum node has none of Apache Kafka's Java loggers.

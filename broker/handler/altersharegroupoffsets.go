@@ -55,7 +55,4 @@ func (c *call) checkShareGroupAccess(operation kmsg.ACLOperation, id string) (in
 }
 
 // withMessage returns an error code with its default message, as Apache Kafka does in share group responses.
-func withMessage(code errcode.Code) (int16, *string) {
-	text := code.Message()
-	return int16(code), &text
-}
+func withMessage(code errcode.Code) (int16, *string) { return int16(code), new(code.Message()) }

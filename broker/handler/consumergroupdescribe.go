@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -12,34 +13,20 @@ import (
 // member is assigned a topic that the client may not describe.
 func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg.ConsumerGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
-	reject := func(id string, code errcode.Code) {
+	reject := func(id string, err error) {
+		code, message := errcode.From(err)
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
-		g.Group, g.ErrorCode = id, int16(code)
+		g.Group, g.ErrorCode, g.ErrorMessage = id, int16(code), message
 		res.Groups = append(res.Groups, g)
 	}
 	allowed := *req
-	allowed.Groups = nil
-	for _, id := range req.Groups {
-		switch {
-		case !c.servesConsumers():
-			reject(id, errcode.UnsupportedVersion)
-		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			reject(id, errcode.GroupAuthorizationFailed)
-		default:
-			allowed.Groups = append(allowed.Groups, id)
-		}
-	}
+	allowed.Groups = c.describableGroups(req.Groups, c.servesConsumers(), reject)
 	for _, g := range h.cfg.Groups.ConsumerGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeAssignments(&g) {
-			reject(g.Group, errcode.TopicAuthorizationFailed)
-			message := "The group has described topic(s) that the client is not authorized to describe."
-			res.Groups[len(res.Groups)-1].ErrorMessage = &message
+			reject(g.Group, errHiddenAssignment)
 			continue
 		}
-		g.AuthorizedOperations = noOperations
-		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeGroup, g.Group)
-		}
+		g.AuthorizedOperations = c.groupOperations(req.IncludeAuthorizedOperations, g.Group, g.ErrorCode)
 		res.Groups = append(res.Groups, g)
 	}
 	return res
@@ -48,11 +35,9 @@ func (h *Handlers) consumerGroupDescribe(ctx context.Context, c *call, req *kmsg
 // mayDescribeAssignments reports whether the client may describe every topic that is assigned to the group's members.
 func (c *call) mayDescribeAssignments(g *kmsg.ConsumerGroupDescribeResponseGroup) bool {
 	for i := range g.Members {
-		for _, a := range []*kmsg.Assignment{&g.Members[i].Assignment, &g.Members[i].TargetAssignment} {
-			for _, t := range a.TopicPartitions {
-				if !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic) {
-					return false
-				}
+		for _, t := range slices.Concat(g.Members[i].Assignment.TopicPartitions, g.Members[i].TargetAssignment.TopicPartitions) {
+			if !c.mayTopic(kmsg.ACLOperationDescribe, t.Topic) {
+				return false
 			}
 		}
 	}

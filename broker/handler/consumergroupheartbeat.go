@@ -18,22 +18,13 @@ func (c *call) servesConsumers() bool {
 // consumerGroupHeartbeat handles ConsumerGroupHeartbeat (key 68, versions 0 and 1; KafkaApis.handleConsumerGroupHeartbeat). v1 adds regular
 // expression subscriptions and client-generated member IDs.
 func (h *Handlers) consumerGroupHeartbeat(ctx context.Context, c *call, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
-	code := errcode.None
 	switch {
 	case !c.servesConsumers():
-		code = errcode.UnsupportedVersion
+		return c.failure(errcode.UnsupportedVersion.Err())
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		code = errcode.GroupAuthorizationFailed
-	}
-	for _, topic := range req.SubscribedTopicNames {
-		if code == errcode.None && !c.mayTopic(kmsg.ACLOperationDescribe, topic) {
-			code = errcode.TopicAuthorizationFailed
-		}
-	}
-	if code != errcode.None {
-		res := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
-		res.ErrorCode = int16(code)
-		return res
+		return c.failure(errcode.GroupAuthorizationFailed.Err())
+	case !c.mayDescribeTopics(req.SubscribedTopicNames):
+		return c.failure(errcode.TopicAuthorizationFailed.Err())
 	}
 	sender := c.client()
 	sender.CanDescribe = h.topicAuthorizer(c)

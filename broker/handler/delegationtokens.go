@@ -27,7 +27,7 @@ func (h *Handlers) tokenRequest(ctx context.Context, c *call) (listener.Response
 
 // rejectToken returns the DELEGATION_TOKEN_REQUEST_NOT_ALLOWED response. It contains the requester and the owner, and -1 for all timestamps.
 func (c *call) rejectToken() kmsg.Response {
-	resp := protocol.Failure(c.Request.Request, errcode.DelegationTokenRequestNotAllowed.Err())
+	resp := c.failure(errcode.DelegationTokenRequestNotAllowed.Err())
 	switch a := resp.(type) {
 	case *kmsg.CreateDelegationTokenResponse:
 		a.PrincipalType, a.PrincipalName, _ = strings.Cut(describe.TokenOwner(c.Principal.String(), c.Body.(*kmsg.CreateDelegationTokenRequest)), ":")
@@ -43,7 +43,7 @@ func (c *call) rejectToken() kmsg.Response {
 
 func (h *Handlers) describeTokens(_ context.Context, c *call) (listener.Response, error) {
 	if !c.mayUseTokens() {
-		return listener.Reply(protocol.Failure(c.Request.Request, errcode.DelegationTokenRequestNotAllowed.Err())), nil
+		return listener.Reply(c.failure(errcode.DelegationTokenRequestNotAllowed.Err())), nil
 	}
 	reader := describe.TokenReader{Principal: c.Principal.String(), May: c.may}
 	return listener.Reply(describe.DelegationTokens(c.image, h.cfg.TokenSecret, reader, c.Body.(*kmsg.DescribeDelegationTokenRequest))), nil

@@ -3,7 +3,6 @@ package handler
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -27,33 +26,23 @@ type RetainedTopics interface {
 // purge the logs of one topic.
 //
 // The list has each topic's configs, so it omits topics without DESCRIBE_CONFIGS. Omitting only the configs would let a restore lose them.
-func (h *Handlers) deletedTopics(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q protocol.DeletedTopicsQuery
-	if err := req.Decode(&q); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	var err error
-	switch {
-	case q.Do == protocol.ListDeleted && req.Subject == "":
+func (h *Handlers) deletedTopics(ctx context.Context, c *call, q protocol.DeletedTopicsQuery) (_ any, err error) {
+	switch subject := c.subject(); {
+	case q.Do == protocol.ListDeleted && subject == "":
 		c.AuditOnlyIfDenied()
-	case q.Do == protocol.HoldDeleted && req.Subject == "":
+	case q.Do == protocol.HoldDeleted && subject == "":
 		c.AuditOnlyIfDenied()
 		err = c.hold(q.TopicID)
-	case q.Do == protocol.PurgeDeleted && req.Subject != "":
-		err = c.purge(ctx, q.TopicID, req.Subject)
+	case q.Do == protocol.PurgeDeleted && subject != "":
+		err = c.purge(ctx, q.TopicID, subject)
 	default:
-		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Do, req.Subject)
-	}
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	if err == nil {
-		res.Document, err = json.Marshal(slices.DeleteFunc(h.cfg.LogDirs.Retained.List(), func(l logdirs.RetainedLog) bool {
-			return !c.mayTopic(kmsg.ACLOperationDescribeConfigs, l.Topic)
-		}))
+		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Do, subject)
 	}
 	if err != nil {
-		return protocol.Failure(c.Request.Request, err)
+		return nil, err
 	}
-	return res
+	hidden := func(l logdirs.RetainedLog) bool { return !c.mayTopic(kmsg.ACLOperationDescribeConfigs, l.Topic) }
+	return slices.DeleteFunc(h.cfg.LogDirs.Retained.List(), hidden), nil
 }
 
 // hold protects the retained logs of a topic. It requires the permissions of a restore. The request does not specify the name that the topic will get, so

@@ -25,9 +25,8 @@ func (h *Handlers) deleteGroups(ctx context.Context, c *call, req *kmsg.DeleteGr
 			rejected = append(rejected, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(errcode.GroupAuthorizationFailed)})
 		}
 	}
-	endWait := c.beginWait()
+	defer c.beginWait()()
 	res := h.cfg.Groups.DeleteGroups(ctx, c.client(), &allowed)
-	endWait()
 	res.Groups = append(res.Groups, rejected...)
 	return res
 }

@@ -2,21 +2,17 @@ package handler
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/clientreport"
 	"kvorum/listener"
-	"kvorum/protocol"
 	"kvorum/protocol/clients"
 )
 
 // describeClients handles a kvorum-specific request. It reports the clients that are connected to this broker, apart from the requesting connection.
-func (h *Handlers) describeClients(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q clients.Query
-	if err := req.Decode(&q); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
+func (h *Handlers) describeClients(_ context.Context, c *call, q clients.Query) (any, error) {
 	source := clientreport.Source{
 		Broker: int32(h.cfg.Self), Now: h.cfg.Clock.Now(), Telemetry: h.cfg.Telemetry,
 		Connections: func(yield func(*listener.Connection) bool) {
@@ -31,10 +27,6 @@ func (h *Handlers) describeClients(_ context.Context, c *call, req *protocol.Doc
 		},
 		MayDescribeTopic: func(topic string) bool { return c.mayTopic(kmsg.ACLOperationDescribe, topic) },
 	}
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	var err error
-	if res.Document, err = source.Document(&q); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	return res
+	encoded, err := source.Document(&q)
+	return json.RawMessage(encoded), err
 }

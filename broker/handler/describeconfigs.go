@@ -7,7 +7,6 @@ import (
 
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -34,10 +33,9 @@ func (h *Handlers) describeConfigs(_ context.Context, c *call, req *kmsg.Describ
 
 // rejectConfigs fails all resources with code and its default message.
 func rejectConfigs(c *call, code errcode.Code) kmsg.Response {
-	resp := protocol.Failure(c.Request.Request, code.Err())
-	text := code.Message()
+	resp := c.failure(code.Err())
 	for i := range resp.(*kmsg.DescribeConfigsResponse).Resources {
-		resp.(*kmsg.DescribeConfigsResponse).Resources[i].ErrorMessage = &text
+		resp.(*kmsg.DescribeConfigsResponse).Resources[i].ErrorMessage = new(code.Message())
 	}
 	return resp
 }

@@ -28,25 +28,17 @@ func setRebalancesTag[T any](tags *kmsg.Tags, list []T) {
 func (h *Handlers) describeGroups(ctx context.Context, c *call, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
 	allowed := *req
-	allowed.Groups = nil
-	for _, id := range req.Groups {
-		if c.mayGroup(kmsg.ACLOperationDescribe, id) {
-			allowed.Groups = append(allowed.Groups, id)
-			continue
-		}
+	allowed.Groups = c.describableGroups(req.Groups, true, func(id string, err error) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
-		g.Group, g.ErrorCode = id, int16(errcode.GroupAuthorizationFailed)
+		g.Group, g.ErrorCode = id, int16(errcode.CodeOf(err))
 		res.Groups = append(res.Groups, g)
-	}
+	})
 	_, wantsRebalances := protocol.Tagged(&req.UnknownTags, owntag.Rebalances)
 	for _, g := range h.cfg.Groups.DescribeGroups(ctx, &allowed).Groups {
 		if wantsRebalances {
 			setRebalancesTag(&g.UnknownTags, h.cfg.Groups.Rebalances(ctx, g.Group))
 		}
-		g.AuthorizedOperations = noOperations
-		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeGroup, g.Group)
-		}
+		g.AuthorizedOperations = c.groupOperations(req.IncludeAuthorizedOperations, g.Group, g.ErrorCode)
 		res.Groups = append(res.Groups, g)
 	}
 	return res

@@ -18,14 +18,14 @@ func (h *Handlers) describeGuardrails(ctx context.Context, c *call) (listener.Re
 	q, err := guardrail.ReadQuery(c.Body.(*protocol.DocumentRequest).Document)
 	switch {
 	case err != nil:
-		return listener.Reply(protocol.Failure(c.Request.Request, err)), nil
+		return listener.Reply(c.failure(err)), nil
 	case len(q.Deletions) > 0:
 		q.Deletions = slices.DeleteFunc(q.Deletions, func(topic string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, topic) })
 		if len(q.Deletions) == 0 {
-			return listener.Reply(protocol.Failure(c.Request.Request, errcode.TopicAuthorizationFailed.Err())), nil
+			return listener.Reply(c.failure(errcode.TopicAuthorizationFailed.Err())), nil
 		}
 	case !c.mayCluster(kmsg.ACLOperationDescribe):
-		return listener.Reply(protocol.Failure(c.Request.Request, errcode.ClusterAuthorizationFailed.Err())), nil
+		return listener.Reply(c.failure(errcode.ClusterAuthorizationFailed.Err())), nil
 	case q.NeedsController():
 		return h.forward(ctx, c)
 	}

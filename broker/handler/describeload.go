@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,7 +17,7 @@ import (
 func (h *Handlers) describeLoad(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	q, err := load.ParseQuery(req.Document)
 	if err != nil {
-		return protocol.Failure(c.Request.Request, errcode.New(errcode.InvalidRequest, "invalid DescribeLoad document: %v", err))
+		return c.failure(errcode.New(errcode.InvalidRequest, "invalid DescribeLoad document: %v", err))
 	}
 	wanted := make(map[kafka.TopicPartition]bool, len(q.Partitions))
 	for _, p := range q.Partitions {
@@ -27,11 +26,7 @@ func (h *Handlers) describeLoad(_ context.Context, c *call, req *protocol.Docume
 		}
 	}
 	report := h.loadOf(h.cfg.LogDirs.DescribeOnly(func(p kafka.TopicPartition) bool { return q.All || wanted[p] }))
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	if res.Document, err = json.Marshal(report); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	return res
+	return c.documentResponse(report, nil)
 }
 
 // loadOf builds the report for the given log directories and their replicas. A future replica is omitted, because it is not assigned yet.

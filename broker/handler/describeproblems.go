@@ -12,7 +12,7 @@ func (h *Handlers) describeProblems(ctx context.Context, c *call) (listener.Resp
 	q, err := protocol.ReadProblemsQuery(c.Request.Request)
 	switch {
 	case err != nil:
-		return listener.Reply(protocol.Failure(c.Request.Request, err)), nil
+		return listener.Reply(c.failure(err)), nil
 	case q.ActiveController:
 		return h.forward(ctx, c)
 	}

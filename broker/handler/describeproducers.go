@@ -30,16 +30,12 @@ func (h *Handlers) describeProducers(_ context.Context, c *call, req *kmsg.Descr
 				to.ErrorCode, to.ErrorMessage = describe.Outcome(rejection)
 				continue
 			}
-			active, err := h.producersOf(tp)
-			if err != nil {
-				code := errcode.CodeOf(err)
-				to.ErrorCode = int16(code)
-				if text := code.Message(); c.image.TopicByName(requested.Topic) == nil {
-					to.ErrorMessage = &text // as in Apache Kafka, only an unknown topic gets a message
-				}
-				continue
+			var err error
+			to.ActiveProducers, err = h.producersOf(tp)
+			to.ErrorCode = int16(errcode.CodeOf(err))
+			if err != nil && c.image.TopicByName(requested.Topic) == nil {
+				to.ErrorMessage = new(errcode.CodeOf(err).Message()) // as in Apache Kafka, only an unknown topic gets a message
 			}
-			to.ActiveProducers = active
 		}
 	}
 	return res

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -17,8 +16,7 @@ import (
 func (h *Handlers) describeRemoteStorage(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q remotestatus.Query
 	if req.Decode(&q) != nil || len(q.Topics) > remotestatus.MaxTopics {
-		return protocol.Failure(c.Request.Request,
-			errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", remotestatus.MaxTopics))
+		return c.failure(errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", remotestatus.MaxTopics))
 	}
 	allowed := slices.DeleteFunc(q.Topics, func(topic string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, topic) })
 	found := []remotestatus.Partition{}
@@ -30,10 +28,5 @@ func (h *Handlers) describeRemoteStorage(_ context.Context, c *call, req *protoc
 			}
 		}
 	}
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	var err error
-	if res.Document, err = json.Marshal(remotestatus.Response{Partitions: found}); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	return res
+	return c.documentResponse(remotestatus.Response{Partitions: found}, nil)
 }

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,13 +13,7 @@ import (
 func (h *Handlers) describeRetentionHolds(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.RetentionHoldsQuery
 	if req.Decode(&q) != nil || len(q.Topics) > protocol.MaxRetentionHoldTopics {
-		return protocol.Failure(c.Request.Request,
-			errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", protocol.MaxRetentionHoldTopics))
+		return c.failure(errcode.New(errcode.InvalidRequest, "the request must be a JSON document that lists at most %d topics", protocol.MaxRetentionHoldTopics))
 	}
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	var err error
-	if res.Document, err = json.Marshal(h.cfg.RetentionHolds(ctx, q)); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	return res
+	return c.documentResponse(h.cfg.RetentionHolds(ctx, q), nil)
 }

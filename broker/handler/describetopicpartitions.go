@@ -9,7 +9,6 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -20,7 +19,7 @@ import (
 func (h *Handlers) describeTopicPartitions(_ context.Context, c *call, req *kmsg.DescribeTopicPartitionsRequest) kmsg.Response {
 	names, err := c.topicsFromCursor(req)
 	if err != nil {
-		return protocol.Failure(c.Request.Request, err)
+		return c.failure(err)
 	}
 	res := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
 	res.Topics = []kmsg.DescribeTopicPartitionsResponseTopic{}

@@ -15,15 +15,11 @@ import (
 // A producer sends it to commit or abort its transaction. The broker responds once the outcome is final, and the markers are written to the
 // partitions afterwards. From v5, the response contains the producer ID and epoch to use next (KIP-890).
 func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest) kmsg.Response {
-	res := req.ResponseKind().(*kmsg.EndTxnResponse)
-	res.ProducerID, res.ProducerEpoch = -1, -1
 	switch {
 	case !c.mayTransaction(kmsg.ACLOperationWrite, req.TransactionalID):
-		res.ErrorCode = int16(errcode.TransactionalIDAuthorizationFailed)
-		return res
+		return c.failure(errcode.TransactionalIDAuthorizationFailed.Err())
 	case req.TransactionalID == "":
-		res.ErrorCode = int16(errcode.InvalidRequest)
-		return res
+		return c.failure(errcode.InvalidRequest.Err())
 	}
 	q := txncore.End{
 		TransactionalID: req.TransactionalID, Producer: txncore.Producer{ID: kafka.ProducerID(req.ProducerID), Epoch: req.ProducerEpoch}, Commit: req.Commit,
@@ -31,9 +27,9 @@ func (h *Handlers) endTxn(ctx context.Context, c *call, req *kmsg.EndTxnRequest)
 	if req.Version >= 5 {
 		q.Version = 2
 	}
-	endWait := c.beginWait()
+	defer c.beginWait()()
 	a := h.cfg.Transactions.EndTransaction(ctx, q)
-	endWait()
+	res := req.ResponseKind().(*kmsg.EndTxnResponse)
 	res.ErrorCode = int16(fencedSince(2, req.Version, a.Code))
 	res.ProducerID, res.ProducerEpoch = int64(a.Producer.ID), a.Producer.Epoch
 	return res

@@ -346,18 +346,10 @@ func (f *fetchOp) setLeaderHint(p *kmsg.FetchResponseTopicPartition, leader repl
 		return
 	}
 	p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)
-	b, e, ok := f.alive(leader.ID)
-	if !ok {
-		return
-	}
-	if software, _ := f.Software(); software == franzSoftware && b.ID != f.cfg.Self {
+	f.res.Brokers = withBroker(f.call, f.res.Brokers, leader.ID)
+	_, _, alive := f.alive(leader.ID)
+	if software, _ := f.Software(); alive && software == franzSoftware && leader.ID != f.cfg.Self {
 		// franz-go ignores the hint with FENCED_LEADER_EPOCH. It refreshes its metadata instead, and waits for franzMetadataMinAge if the response is stale.
 		p.ErrorCode = int16(errcode.NotLeaderOrFollower)
 	}
-	for i := range f.res.Brokers {
-		if f.res.Brokers[i].NodeID == int32(b.ID) {
-			return
-		}
-	}
-	f.res.Brokers = append(f.res.Brokers, kmsg.FetchResponseBroker{NodeID: int32(b.ID), Host: e.Host, Port: int32(e.Port), Rack: b.Rack})
 }

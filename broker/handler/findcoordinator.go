@@ -49,7 +49,11 @@ func (c *call) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest
 	out := kmsg.NewFindCoordinatorResponseCoordinator()
 	text := ""
 	out.Key, out.NodeID, out.Port, out.ErrorMessage = key, -1, -1, &text
-	b, e, code := c.findCoordinator(ctx, req, key)
+	leader, code := c.findCoordinator(ctx, req, key)
+	b, e, alive := c.alive(leader)
+	if code == errcode.None && !alive {
+		code = errcode.CoordinatorNotAvailable
+	}
 	if code != errcode.None {
 		out.ErrorCode = int16(code)
 		if req.CoordinatorType < coordinatorGroup || req.CoordinatorType > coordinatorShare || code == errcode.ClusterAuthorizationFailed {
@@ -57,49 +61,37 @@ func (c *call) coordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest
 		}
 		return out
 	}
-	out.NodeID, out.Host, out.Port = int32(b), e.Host, int32(e.Port)
+	out.NodeID, out.Host, out.Port = int32(b.ID), e.Host, int32(e.Port)
 	return out
 }
 
-func (c *call) findCoordinator(
-	ctx context.Context, req *kmsg.FindCoordinatorRequest, key string,
-) (kafka.BrokerID, image.Endpoint, errcode.Code) {
-	none := func(code errcode.Code) (kafka.BrokerID, image.Endpoint, errcode.Code) {
-		return -1, image.Endpoint{}, code
-	}
+// findCoordinator returns the leader of a key's state partition.
+func (c *call) findCoordinator(ctx context.Context, req *kmsg.FindCoordinatorRequest, key string) (kafka.BrokerID, errcode.Code) {
+	name := kafka.OffsetsTopic
 	switch kind := req.CoordinatorType; {
 	case kind == coordinatorGroup && !c.mayGroup(kmsg.ACLOperationDescribe, key):
-		return none(errcode.GroupAuthorizationFailed)
-	case kind == coordinatorTransaction && !c.may(kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTransactionalId, key):
-		return none(errcode.TransactionalIDAuthorizationFailed)
+		return kafka.NoLeader, errcode.GroupAuthorizationFailed
 	case kind == coordinatorGroup:
+	case kind == coordinatorTransaction && !c.mayTransaction(kmsg.ACLOperationDescribe, key):
+		return kafka.NoLeader, errcode.TransactionalIDAuthorizationFailed
 	case kind == coordinatorTransaction:
-	case kind == coordinatorShare && req.Version >= 6 && !c.mayCluster(kmsg.ACLOperationClusterAction):
-		return none(errcode.ClusterAuthorizationFailed)
-	case kind == coordinatorShare && req.Version >= 6:
-		if _, err := sharestate.ParseID(key); err != nil {
-			return none(errcode.InvalidRequest)
-		}
-	default:
-		return none(errcode.InvalidRequest)
-	}
-	name := kafka.OffsetsTopic
-	switch req.CoordinatorType {
-	case coordinatorTransaction:
 		name = kafka.TransactionsTopic
-	case coordinatorShare:
+	case kind != coordinatorShare || req.Version < 6:
+		return kafka.NoLeader, errcode.InvalidRequest
+	case !c.mayCluster(kmsg.ACLOperationClusterAction):
+		return kafka.NoLeader, errcode.ClusterAuthorizationFailed
+	default:
+		if _, err := sharestate.ParseID(key); err != nil {
+			return kafka.NoLeader, errcode.InvalidRequest
+		}
 		name = kafka.ShareStateTopic
 	}
 	topic := c.stateTopic(ctx, name)
 	if topic == nil {
-		return none(errcode.CoordinatorNotAvailable)
+		return kafka.NoLeader, errcode.CoordinatorNotAvailable
 	}
 	id := statelog.PartitionOf(key, int32(topic.PartitionCount()))
-	p := c.withCurrentLeader(topic, id, topic.Partition(id))
-	if b, e, ok := c.alive(p.Leader); ok {
-		return b.ID, e, errcode.None
-	}
-	return none(errcode.CoordinatorNotAvailable)
+	return c.withCurrentLeader(topic, id, topic.Partition(id)).Leader, errcode.None
 }
 
 // stateTopic returns a coordinator state topic. If the topic does not exist, stateTopic creates it and waits briefly. It returns nil if the topic

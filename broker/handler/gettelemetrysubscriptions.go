@@ -30,9 +30,5 @@ func (h *Handlers) getTelemetrySubscriptions(_ context.Context, c *call, req *km
 // telemetryClient describes the sender of a telemetry request. As in Apache Kafka, the software is "unknown" if the client did not report it.
 func (c *call) telemetryClient() core.Client {
 	name, version := c.Software()
-	client := core.Client{SoftwareName: cmp.Or(name, "unknown"), SoftwareVersion: cmp.Or(version, "unknown"), Address: c.Client}
-	if c.ClientID != nil {
-		client.ClientID = *c.ClientID
-	}
-	return client
+	return core.Client{ClientID: c.clientID(), SoftwareName: cmp.Or(name, "unknown"), SoftwareVersion: cmp.Or(version, "unknown"), Address: c.Client}
 }

@@ -9,6 +9,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/rebalancelog"
 )
 
@@ -37,9 +38,31 @@ type Groups interface {
 
 // client returns the sender's client ID and host, in the form that groups store for their members.
 func (c *call) client() groupcore.Client {
-	out := groupcore.Client{Host: "/" + kafka.HostText(c.Client.Addr())}
-	if c.ClientID != nil {
-		out.ID = *c.ClientID
+	return groupcore.Client{ID: c.clientID(), Host: "/" + kafka.HostText(c.Client.Addr())}
+}
+
+// describableGroups returns the groups that the client may describe, and calls reject for the others. served is false if their group type is disabled.
+func (c *call) describableGroups(ids []string, served bool, reject func(id string, err error)) (allowed []string) {
+	for _, id := range ids {
+		switch {
+		case !served:
+			reject(id, errcode.UnsupportedVersion.Err())
+		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
+			reject(id, errcode.GroupAuthorizationFailed.Err())
+		default:
+			allowed = append(allowed, id)
+		}
 	}
-	return out
+	return allowed
+}
+
+// errHiddenAssignment replaces the description of a group in which a member is assigned a topic that the client may not describe.
+var errHiddenAssignment = errcode.New(errcode.TopicAuthorizationFailed, "The group has described topic(s) that the client is not authorized to describe.")
+
+// groupOperations returns the client's authorized operations on a described group, or noOperations if it did not request them or the group has an error.
+func (c *call) groupOperations(requested bool, id string, code int16) int32 {
+	if !requested || code != 0 {
+		return noOperations
+	}
+	return c.operations(kmsg.ACLResourceTypeGroup, id)
 }

@@ -192,6 +192,17 @@ func (c *call) beginWait() (endWait func()) {
 	return func() { c.Waited(c.cfg.Clock.Now().Sub(start)) }
 }
 
+// clientID returns the client ID in the request header, or "" if it is null.
+func (c *call) clientID() string {
+	if c.ClientID == nil {
+		return ""
+	}
+	return *c.ClientID
+}
+
+// failure returns a response that fails the whole request.
+func (c *call) failure(err error) kmsg.Response { return protocol.Failure(c.Request.Request, err) }
+
 // Bind returns the handler table with all broker APIs (KafkaApis) for a listener of the given kind.
 func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.Handler] {
 	out := protocol.NewHandlers[listener.Handler](kind)
@@ -202,12 +213,12 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 		out.Bind(protocol.Key(key.Int16()), h.guard(kind, serve))
 	}
 	out.Bind(protocol.KeyGetReplicaLogInfo, h.guard(kind, reply(h.getReplicaLogInfo)))
-	out.Bind(protocol.KeyRecoverQuorum, h.guard(kind, reply(h.recoverQuorum)))
-	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, reply(h.deletedTopics)))
+	out.Bind(protocol.KeyRecoverQuorum, h.guard(kind, document(h.recoverQuorum)))
+	out.Bind(protocol.KeyDeletedTopics, h.guard(kind, document(h.deletedTopics)))
 	out.Bind(protocol.KeySetAsideRecords, h.guard(kind, reply(h.setAsideRecords)))
 	out.Bind(protocol.KeyDescribeLoad, h.guard(kind, reply(h.describeLoad)))
 	out.Bind(protocol.KeyDescribeRemoteStorage, h.guard(kind, reply(h.describeRemoteStorage)))
-	out.Bind(protocol.KeyDescribeClients, h.guard(kind, reply(h.describeClients)))
+	out.Bind(protocol.KeyDescribeClients, h.guard(kind, document(h.describeClients)))
 	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
@@ -216,17 +227,17 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeRetentionHolds, h.guard(kind, reply(h.describeRetentionHolds)))
 	out.Bind(protocol.KeyDescribeLosses, h.guard(kind, h.describeLosses))
 	out.Bind(protocol.KeyAlterLosses, h.guard(kind, h.alterLosses))
-	out.Bind(protocol.KeyDescribeScrub, h.guard(kind, reply(h.scrub)))
-	out.Bind(protocol.KeyStartScrub, h.guard(kind, reply(h.scrub)))
-	out.Bind(protocol.KeyCompareReplica, h.guard(kind, reply(h.compareReplica)))
-	out.Bind(protocol.KeySkipCorruptRecords, h.guard(kind, reply(h.skipCorruptRecords)))
+	out.Bind(protocol.KeyDescribeScrub, h.guard(kind, document(h.scrub)))
+	out.Bind(protocol.KeyStartScrub, h.guard(kind, document(h.scrub)))
+	out.Bind(protocol.KeyCompareReplica, h.guard(kind, document(h.compareReplica)))
+	out.Bind(protocol.KeySkipCorruptRecords, h.guard(kind, document(h.skipCorruptRecords)))
 	out.Bind(protocol.KeyAlterRetentionHolds, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyDescribeMirrors, h.guard(kind, reply(h.describeMirrors)))
+	out.Bind(protocol.KeyDescribeMirrors, h.guard(kind, document(h.describeMirrors)))
 	out.Bind(protocol.KeySyncMirror, h.guard(kind, reply(h.syncMirror)))
 	out.Bind(protocol.KeyAlterMirror, h.guard(kind, h.forward))
 	return out
@@ -309,7 +320,7 @@ func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler
 			Request: r, image: h.cfg.Image(), cfg: &h.cfg, topics: h.topics, interBroker: kind&protocol.InterBroker != 0, requester: h.requester(r),
 		}
 		if !c.satisfies(r.API.Rule(protocol.Broker)) {
-			return listener.Reply(protocol.Failure(r.Request, errcode.ClusterAuthorizationFailed.Err())), nil
+			return listener.Reply(c.failure(errcode.ClusterAuthorizationFailed.Err())), nil
 		}
 		return c.serveOrRedirect(ctx, next)
 	}

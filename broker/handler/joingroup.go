@@ -14,10 +14,7 @@ import (
 // v5 adds static members (KIP-345), v7 adds the protocol type, and v9 lets the leader skip the assignment (KIP-814).
 func (h *Handlers) joinGroup(ctx context.Context, c *call, req *kmsg.JoinGroupRequest) kmsg.Response {
 	if !c.mayGroup(kmsg.ACLOperationRead, req.Group) {
-		res := req.ResponseKind().(*kmsg.JoinGroupResponse)
-		res.ErrorCode, res.Generation = int16(errcode.GroupAuthorizationFailed), -1
-		res.Members = []kmsg.JoinGroupResponseMember{}
-		return res
+		return c.failure(errcode.GroupAuthorizationFailed.Err())
 	}
 	defer c.beginWait()()
 	return h.cfg.Groups.JoinGroup(ctx, c.client(), req)

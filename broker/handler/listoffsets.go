@@ -30,7 +30,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 	res := req.ResponseKind().(*kmsg.ListOffsetsResponse)
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
 	var remote []replica.OffsetLookup
-	fromCoordinator := c.ClientID != nil && groupCoordinatorClientID.MatchString(*c.ClientID) && c.mayReplicate()
+	fromCoordinator := groupCoordinatorClientID.MatchString(c.clientID()) && c.mayReplicate()
 	duplicate, reported := duplicatePartitions(req), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		requested := &req.Topics[i]
@@ -84,9 +84,8 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 		if req.Version >= 10 {
 			timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
 		}
-		start := h.cfg.Clock.Now()
+		defer c.beginWait()()
 		h.cfg.Replicas.ListRemoteOffsets(ctx, timeout, remote)
-		c.Waited(h.cfg.Clock.Now().Sub(start))
 	}
 	return res
 }

@@ -15,9 +15,7 @@ import (
 // this broker coordinates and the client may describe. v1 adds a duration filter, and v2 adds a pattern for the transactional ID.
 func (h *Handlers) listTransactions(ctx context.Context, c *call, req *kmsg.ListTransactionsRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ListTransactionsResponse)
-	f := txncore.Filter{States: slices.Clone(req.StateFilters), Producers: slices.Clone(req.ProducerIDFilters), LongerThanMs: -1}
-	slices.Sort(f.States)
-	slices.Sort(f.Producers)
+	f := txncore.Filter{States: slices.Sorted(slices.Values(req.StateFilters)), Producers: slices.Sorted(slices.Values(req.ProducerIDFilters)), LongerThanMs: -1}
 	if req.Version >= 1 {
 		f.LongerThanMs = req.DurationFilterMillis
 	}

@@ -12,7 +12,6 @@ import (
 	"kvorum/metadatalog/guardrail"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -29,7 +28,7 @@ import (
 // because most clients back off for 100 ms or more before they retry.
 func (h *Handlers) metadata(ctx context.Context, c *call, req *kmsg.MetadataRequest) kmsg.Response {
 	if err := checkMetadata(req); err != nil {
-		return protocol.Failure(c.Request.Request, err)
+		return c.failure(err)
 	}
 	res := req.ResponseKind().(*kmsg.MetadataResponse)
 	for b, e := range c.reachable(false) {

@@ -19,25 +19,19 @@ func (h *Handlers) offsetDelete(ctx context.Context, c *call, req *kmsg.OffsetDe
 	}
 	accepted := *req
 	accepted.Topics = nil
-	var at []*int16 // the result slot of each partition passed to the coordinator
+	var at resultSlots
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		res.Topics = append(res.Topics, kmsg.OffsetDeleteResponseTopic{
 			Topic: requested.Topic, Partitions: make([]kmsg.OffsetDeleteResponseTopicPartition, len(requested.Partitions)),
 		})
 		out := res.Topics[i].Partitions
-		_, code := c.groupTopic(false, requested.Topic, kafka.ZeroUUID)
+		t, code := c.groupTopic(false, requested.Topic, kafka.ZeroUUID, errcode.None)
 		topic := kmsg.OffsetDeleteRequestTopic{Topic: requested.Topic}
-		for j := range requested.Partitions {
-			out[j].Partition = requested.Partitions[j].Partition
-			switch {
-			case code != errcode.None:
-				out[j].ErrorCode = int16(code)
-			case c.image.TopicByName(requested.Topic).Partition(kafka.PartitionID(out[j].Partition)) == nil:
-				out[j].ErrorCode = int16(errcode.UnknownTopicOrPartition)
-			default:
-				topic.Partitions = append(topic.Partitions, requested.Partitions[j])
-				at = append(at, &out[j].ErrorCode)
+		for j, p := range requested.Partitions {
+			out[j].Partition = p.Partition
+			if at.accept(t, code, p.Partition, &out[j].ErrorCode) {
+				topic.Partitions = append(topic.Partitions, p)
 			}
 		}
 		if len(topic.Partitions) > 0 {

@@ -46,9 +46,7 @@ func (h *Handlers) offsetFetchOne(ctx context.Context, c *call, req *kmsg.Offset
 	for _, t := range found.Topics {
 		topic := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition{
-				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata, ErrorCode: p.ErrorCode,
-			})
+			topic.Partitions = append(topic.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
 		}
 		res.Topics = append(res.Topics, topic)
 	}
@@ -100,10 +98,9 @@ func (h *Handlers) fetchOffsets(
 		return out
 	}
 	for _, t := range found.Topics {
-		if requested.Topics == nil && !c.showOffsets(byID, &t) {
-			continue
+		if requested.Topics != nil || c.showOffsets(byID, &t) {
+			out.Topics = append(out.Topics, t)
 		}
-		out.Topics = append(out.Topics, t)
 	}
 	out.Topics = append(out.Topics, rejected...)
 	return out
@@ -129,11 +126,10 @@ func (c *call) showOffsets(byID bool, t *kmsg.OffsetFetchResponseGroupTopic) boo
 }
 
 func rejectedOffsets(t *kmsg.OffsetFetchRequestGroupTopic, code errcode.Code) kmsg.OffsetFetchResponseGroupTopic {
-	none := ""
 	out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
 	for _, p := range t.Partitions {
 		out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-			Partition: p, Offset: int64(kafka.NoOffset), LeaderEpoch: int32(kafka.NoEpoch), Metadata: &none, ErrorCode: int16(code),
+			Partition: p, Offset: int64(kafka.NoOffset), LeaderEpoch: int32(kafka.NoEpoch), Metadata: new(""), ErrorCode: int16(code),
 		})
 	}
 	return out

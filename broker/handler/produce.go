@@ -71,7 +71,7 @@ type produceOp struct {
 func (p *produceOp) options(now time.Time) replica.ProduceOptions {
 	return replica.ProduceOptions{
 		Acks: p.req.Acks, Timeout: time.Duration(max(0, p.req.TimeoutMillis)) * time.Millisecond,
-		InternalTopics: p.ClientID != nil && *p.ClientID == adminClient,
+		InternalTopics: p.clientID() == adminClient,
 		NowMs:          now.UnixMilli(),
 		Appended:       p.appended,
 	}
@@ -221,8 +221,8 @@ func (p *produceOp) fail(to *kmsg.ProduceResponseTopicPartition, err error) {
 	if _, readOnly := errors.AsType[*mirroring.ReadOnlyError](err); readOnly || err == replica.ErrFull {
 		to.ErrorMessage = text
 	}
-	var rejection *batch.Rejection
-	if !errors.As(err, &rejection) {
+	rejection, ok := errors.AsType[*batch.Rejection](err)
+	if !ok {
 		return
 	}
 	if code == errcode.InvalidRecord || code == errcode.InvalidTimestamp {
@@ -250,14 +250,5 @@ func (p *produceOp) setLeaderHint(to *kmsg.ProduceResponseTopicPartition, leader
 		return
 	}
 	to.CurrentLeader.LeaderID, to.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)
-	b, e, ok := p.alive(leader.ID)
-	if !ok {
-		return
-	}
-	for i := range p.res.Brokers {
-		if p.res.Brokers[i].NodeID == int32(b.ID) {
-			return
-		}
-	}
-	p.res.Brokers = append(p.res.Brokers, kmsg.ProduceResponseBroker{NodeID: int32(b.ID), Host: e.Host, Port: int32(e.Port), Rack: b.Rack})
+	p.res.Brokers = withBroker(p.call, p.res.Brokers, leader.ID)
 }

@@ -2,9 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/quorumrecovery"
 	"kvorum/internal/kafka"
@@ -15,42 +12,29 @@ import (
 
 // recoverQuorum handles the kvorum-specific requests of a quorum recovery. The recovery queries this broker's view of the cluster, reads its copy of
 // the metadata, and obtains a recovery promise that the broker will not return to the old quorum.
-func (h *Handlers) recoverQuorum(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	var q quorumrecovery.Request
-	if err := req.Decode(&q); err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	var err error
-	if q.Do.Changes() != (req.Subject != "") {
-		err = errcode.New(errcode.InvalidRequest, "invalid subject %q for action %q", req.Subject, q.Do)
-	}
+func (h *Handlers) recoverQuorum(_ context.Context, c *call, q quorumrecovery.Request) (any, error) {
 	switch {
 	case q.Do == quorumrecovery.Copy || q.Do == quorumrecovery.Read:
 		c.AuditAs(protocol.AuditExport, listener.MetadataLogResource)
 		if denied := c.authorizeMetadataCopy(); denied != nil {
-			return protocol.Failure(c.Request.Request, denied)
+			return nil, denied
 		}
 	case q.Do.Changes():
 		c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "recovery", Name: q.Recovery.String(), Detail: string(q.Do)})
 	default:
 		c.AuditOnlyIfDenied()
 	}
-	var a quorumrecovery.Response
-	res := req.ResponseKind().(*protocol.DocumentResponse)
 	switch {
-	case err != nil:
+	case q.Do.Changes() != (c.subject() != ""):
+		return nil, errcode.New(errcode.InvalidRequest, "invalid subject %q for action %q", c.subject(), q.Do)
 	case q.Do == quorumrecovery.Ends: // combined nodes also support this action
-		a.Logs = h.logEnds(c, q.Logs)
-	default:
-		a, res.Data, err = h.cfg.Recover(q)
+		return quorumrecovery.Response{Logs: h.logEnds(c, q.Logs)}, nil
 	}
-	if err == nil {
-		res.Document, err = json.Marshal(a)
-	}
+	a, data, err := h.cfg.Recover(q)
 	if err != nil {
-		return protocol.Failure(c.Request.Request, errcode.New(errcode.InvalidRequest, "%v", err))
+		return nil, errcode.New(errcode.InvalidRequest, "%v", err)
 	}
-	return res
+	return withData{a, data}, nil
 }
 
 // authorizeMetadataCopy requires the permission that Apache Kafka requires for the metadata log, which contains secrets.

@@ -14,7 +14,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -139,9 +138,9 @@ func (c *call) serveOrRedirect(ctx context.Context, next serve) (listener.Respon
 func (c *call) notCoordinator(pending bool) listener.Response {
 	switch {
 	case listedTopic(c.Body) == "":
-		return listener.Reply(protocol.Failure(c.Request.Request, errcode.NotCoordinator.Err()))
+		return listener.Reply(c.failure(errcode.NotCoordinator.Err()))
 	case pending: // The new coordinators have responded before they took over, and a client would retry any retriable error only on this broker.
-		return listener.Reply(protocol.Failure(c.Request.Request, errcode.UnknownServerError.Err()))
+		return listener.Reply(c.failure(errcode.UnknownServerError.Err()))
 	}
 	return listener.Reply(c.Body.ResponseKind()) // Clients query every broker, and the new coordinators list the entries.
 }

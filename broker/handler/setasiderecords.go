@@ -25,7 +25,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	store := h.cfg.Replicas.TruncationGuard()
 	res := req.ResponseKind().(*protocol.DocumentResponse)
 	if err := req.Decode(&q); err != nil {
-		return protocol.Failure(c.Request.Request, err)
+		return c.failure(err)
 	}
 	var err error
 	switch {
@@ -64,7 +64,7 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 		err = errcode.New(errcode.InvalidRequest, "action %q with subject %q is not supported", q.Action, req.Subject)
 	}
 	if err != nil {
-		return protocol.Failure(c.Request.Request, err)
+		return c.failure(err)
 	}
 	return res
 }

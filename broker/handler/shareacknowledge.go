@@ -8,26 +8,26 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/replica"
 	"kvorum/broker/share"
 	"kvorum/broker/share/core"
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
 
-// maxMemberIDLen is the maximum length of a client-generated member ID (KafkaApis.isMemberIdValid).
-const maxMemberIDLen = 36
+// validMemberID reports whether a client-generated member ID is set and at most as long as a UUID string (KafkaApis.isMemberIdValid).
+func validMemberID(id string) bool { return id != "" && len(utf16.Encode([]rune(id))) <= 36 }
 
 // shareMember validates and authorizes the group and member of a ShareFetch or ShareAcknowledge request.
 func (c *call) shareMember(group, member *string) error {
 	switch {
-	case c.image.FeatureLevel(image.FeatureShareVersion) < 1:
+	case !c.servesShares():
 		return errcode.UnsupportedVersion.Err()
 	case group == nil:
 		return errcode.InvalidRequest.Err()
 	case !c.mayGroup(kmsg.ACLOperationRead, *group):
 		return errcode.GroupAuthorizationFailed.Err()
-	case member == nil || *member == "" || len(utf16.Encode([]rune(*member))) > maxMemberIDLen:
+	case member == nil || !validMemberID(*member):
 		return errcode.InvalidRequest.Err()
 	}
 	return nil
@@ -46,20 +46,13 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 		return res
 	}
 	group, member := *req.GroupID, core.MemberID(*req.MemberID)
-	acks := shareAcks{call: c, renews: req.IsRenewAck, maxVerdict: core.Reject}
+	acks := shareAcks{call: c, renews: req.IsRenewAck}
 	if req.Version >= 2 {
-		acks.maxVerdict = core.Renew
 		res.AcquisitionLockTimeoutMillis = int32(c.cfg.Shares.Settings(group).LockMs)
 	}
-	for i := range req.Topics {
-		t := &req.Topics[i]
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			batches := make([]core.Acknowledgement, len(p.AcknowledgementBatches))
-			for k, b := range p.AcknowledgementBatches {
-				batches[k] = acknowledgement(b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
-			}
-			acks.add(t.TopicID, p.Partition, batches)
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			acks.add(t.TopicID, p.Partition, acknowledgements(p.AcknowledgementBatches))
 		}
 	}
 	acks.begin(group, member)
@@ -77,11 +70,9 @@ func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.S
 		p.Partition = int32(n)
 		if code := errcode.CodeOf(err); code != errcode.None {
 			p.ErrorCode, p.ErrorMessage = int16(code), shareMessage(err)
-			if leader, ok := c.sharedLeader(id, n, code); ok {
-				p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = leader.id, leader.epoch
-				res.NodeEndpoints = withEndpoint(res.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint(leader.node),
-					func(o *kmsg.ShareAcknowledgeResponseNodeEndpoint) *int32 { return &o.NodeID })
-			}
+			leader := c.sharedLeader(id, n, code)
+			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)
+			res.NodeEndpoints = withBroker(c, res.NodeEndpoints, leader.ID)
 		}
 		at, ok := topicIndex[id]
 		if !ok {
@@ -102,8 +93,7 @@ func (c *call) endShareSession(group string, member core.MemberID) {
 // shareAcks holds the acknowledgements of one request.
 type shareAcks struct {
 	*call
-	renews     bool         // the request is a renewal
-	maxVerdict core.AckType // the highest acknowledgement type that the request version supports
+	renews bool // the request is a renewal, which versions before 2 cannot be
 
 	good     []share.Acknowledged
 	bad      []shareRejection
@@ -111,13 +101,21 @@ type shareAcks struct {
 	outcomes share.Outcomes
 }
 
-func acknowledgement(first, last int64, types []int8) core.Acknowledgement {
-	a := core.Acknowledgement{Types: make([]core.AckType, len(types))}
-	a.First, a.Last = kafka.Offset(first), kafka.Offset(last)
-	for i, t := range types {
-		a.Types[i] = core.AckType(t)
+// acknowledgementBatch is a batch of either request type. Both have the same fields.
+type acknowledgementBatch interface {
+	kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch | kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch
+}
+
+func acknowledgements[B acknowledgementBatch](batches []B) []core.Acknowledgement {
+	all := make([]core.Acknowledgement, len(batches))
+	for i := range batches {
+		a, b := &all[i], kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch(batches[i])
+		a.First, a.Last, a.Types = kafka.Offset(b.FirstOffset), kafka.Offset(b.LastOffset), make([]core.AckType, len(b.AcknowledgeTypes))
+		for j, t := range b.AcknowledgeTypes {
+			a.Types[j] = core.AckType(t)
+		}
 	}
-	return a
+	return all
 }
 
 // add validates the acknowledgements of a partition, in the same order as Apache Kafka (KafkaApis.validateAcknowledgementBatches,
@@ -151,7 +149,7 @@ func (a *shareAcks) valid(batches []core.Acknowledgement) bool {
 			return false
 		}
 		for _, v := range b.Types {
-			if v < core.Gap || v > a.maxVerdict || v == core.Renew && !a.renews {
+			if v < core.Gap || v > core.Renew || v == core.Renew && !a.renews {
 				return false
 			}
 		}
@@ -192,8 +190,7 @@ func (a *shareAcks) each(ctx context.Context, report func(kafka.TopicID, kafka.P
 // shareMessage returns the message for an error. As in Apache Kafka, errors in the request itself have no message.
 func shareMessage(err error) *string {
 	text := errcode.CodeOf(err).Message()
-	var wire *errcode.Error
-	if errors.As(err, &wire) {
+	if wire, ok := errors.AsType[*errcode.Error](err); ok {
 		text = wire.Message
 	}
 	if text == "" {
@@ -202,38 +199,13 @@ func shareMessage(err error) *string {
 	return &text
 }
 
-// sharedLeader is the current leader of a partition. It is sent to clients along with a leadership error.
-type sharedLeader struct {
-	id, epoch int32
-	node      kmsg.ShareFetchResponseNodeEndpoint // NodeID is -1 if the client cannot reach the leader
-}
-
-// sharedLeader returns the leader to report with a partition's error, and false if there is no error. Errors other than leadership errors report an unknown
-// leader. Apache Kafka leaves the fields at zero, but franz-go before 1.22.3 then moves the partition to broker 0 and stops consuming it.
-func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errcode.Code) (sharedLeader, bool) {
-	out := sharedLeader{id: int32(kafka.NoLeader), epoch: int32(kafka.NoEpoch)}
-	out.node.NodeID = -1
+// sharedLeader returns the leader to report with a partition's error. Errors other than leadership errors report an unknown leader. Apache Kafka leaves
+// the fields at zero, but franz-go before 1.22.3 then moves the partition to broker 0 and stops consuming it.
+func (c *call) sharedLeader(id kafka.TopicID, n kafka.PartitionID, code errcode.Code) replica.CurrentLeader {
 	topic := c.cfg.Image().Topic(id)
 	if code != errcode.NotLeaderOrFollower && code != errcode.FencedLeaderEpoch || topic == nil || topic.Partition(n) == nil {
-		return out, code != errcode.None
+		return replica.CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
 	}
 	p := c.withCurrentLeader(topic, n, topic.Partition(n))
-	out.id, out.epoch = int32(p.Leader), int32(p.LeaderEpoch)
-	if b, e, ok := c.alive(p.Leader); ok {
-		out.node = kmsg.ShareFetchResponseNodeEndpoint{NodeID: int32(b.ID), Host: e.Host, Port: int32(e.Port), Rack: b.Rack}
-	}
-	return out, true
-}
-
-// withEndpoint appends a broker to the endpoints of a response, unless the broker is already listed or is unreachable.
-func withEndpoint[T any](all []T, node T, id func(*T) *int32) []T {
-	if *id(&node) < 0 {
-		return all
-	}
-	for i := range all {
-		if *id(&all[i]) == *id(&node) {
-			return all
-		}
-	}
-	return append(all, node)
+	return replica.CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
 }

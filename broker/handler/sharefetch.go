@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -157,20 +158,11 @@ func (c *call) sharedPart(p *share.Part) errcode.Code {
 
 // acknowledge submits the acknowledgements in the request without waiting for their outcome.
 func (f *shareFetchOp) acknowledge() shareAcks {
-	a := shareAcks{call: f.call, renews: f.req.IsRenewAck, maxVerdict: core.Reject}
-	if f.req.Version >= 2 {
-		a.maxVerdict = core.Renew
-	}
-	for i := range f.req.Topics {
-		t := &f.req.Topics[i]
-		for j := range t.Partitions {
-			p := &t.Partitions[j]
-			batches := make([]core.Acknowledgement, len(p.AcknowledgementBatches))
-			for k, b := range p.AcknowledgementBatches {
-				batches[k] = acknowledgement(b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
-			}
-			if len(batches) > 0 {
-				a.add(t.TopicID, p.Partition, batches)
+	a := shareAcks{call: f.call, renews: f.req.IsRenewAck}
+	for _, t := range f.req.Topics {
+		for _, p := range t.Partitions {
+			if len(p.AcknowledgementBatches) > 0 {
+				a.add(t.TopicID, p.Partition, acknowledgements(p.AcknowledgementBatches))
 			}
 		}
 	}
@@ -234,10 +226,10 @@ func (f *shareFetchOp) partition(
 	}
 	p := f.add(id, n)
 	p.ErrorCode = int16(code)
-	if leader, ok := f.sharedLeader(id, n, code); ok {
-		p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = leader.id, leader.epoch
-		f.res.NodeEndpoints = withEndpoint(f.res.NodeEndpoints, leader.node,
-			func(o *kmsg.ShareFetchResponseNodeEndpoint) *int32 { return &o.NodeID })
+	if code != errcode.None {
+		leader := f.sharedLeader(id, n, code)
+		p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)
+		f.res.NodeEndpoints = withBroker(f.call, f.res.NodeEndpoints, leader.ID)
 	}
 	return p
 }
@@ -271,7 +263,5 @@ func (f *shareFetchOp) group() {
 		f.res.Topics[at].Partitions = append(f.res.Topics[at].Partitions, *p)
 		sources[at] = append(sources[at], f.sources[i])
 	}
-	for _, some := range sources {
-		f.records = append(f.records, some...)
-	}
+	f.records = slices.Concat(sources...)
 }

@@ -12,36 +12,20 @@ import (
 // topic that the client may not describe.
 func (h *Handlers) shareGroupDescribe(ctx context.Context, c *call, req *kmsg.ShareGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
-	res.Groups = []kmsg.ShareGroupDescribeResponseGroup{}
-	reject := func(id string, code errcode.Code, message *string) {
+	reject := func(id string, err error) {
+		code, message := errcode.From(err)
 		g := kmsg.NewShareGroupDescribeResponseGroup()
 		g.GroupID, g.ErrorCode, g.ErrorMessage = id, int16(code), message
 		res.Groups = append(res.Groups, g)
 	}
 	allowed := *req
-	allowed.GroupIDs = nil
-	for _, id := range req.GroupIDs {
-		switch {
-		case !c.servesShares():
-			reject(id, errcode.UnsupportedVersion, nil)
-		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			reject(id, errcode.GroupAuthorizationFailed, nil)
-		default:
-			allowed.GroupIDs = append(allowed.GroupIDs, id)
-		}
-	}
-	if len(allowed.GroupIDs) == 0 {
-		return res
-	}
+	allowed.GroupIDs = c.describableGroups(req.GroupIDs, c.servesShares(), reject)
 	for _, g := range h.cfg.ShareGroups.ShareGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeShareAssignments(&g) {
-			message := "The group has described topic(s) that the client is not authorized to describe."
-			reject(g.GroupID, errcode.TopicAuthorizationFailed, &message)
+			reject(g.GroupID, errHiddenAssignment)
 			continue
 		}
-		if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeGroup, g.GroupID)
-		}
+		g.AuthorizedOperations = c.groupOperations(req.IncludeAuthorizedOperations, g.GroupID, g.ErrorCode)
 		res.Groups = append(res.Groups, g)
 	}
 	return res

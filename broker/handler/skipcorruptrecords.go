@@ -7,31 +7,28 @@ import (
 
 	"kvorum/broker/repair"
 	"kvorum/internal/kafka"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/loss"
 	"kvorum/protocol/scrubbing"
 )
 
 // skipCorruptRecords handles a kvorum-specific request. The leader gives up records of which no intact copy exists.
-func (h *Handlers) skipCorruptRecords(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
-	return serveScrubbing(c, req, func(q scrubbing.Skip) (any, []byte, error) {
-		switch {
-		case !c.mayTopic(kmsg.ACLOperationDelete, req.Subject):
-			return nil, nil, errcode.New(errcode.TopicAuthorizationFailed, "skipping corrupt records requires DELETE on the topic")
-		case q.From < 0 || q.To <= q.From:
-			return nil, nil, errcode.New(errcode.InvalidRequest, "invalid offset range %d to %d", q.From, q.To)
-		case q.ValidateOnly:
-			c.AuditOnlyIfDenied()
+func (h *Handlers) skipCorruptRecords(ctx context.Context, c *call, q scrubbing.Skip) (any, error) {
+	switch {
+	case !c.mayTopic(kmsg.ACLOperationDelete, c.subject()):
+		return nil, errcode.New(errcode.TopicAuthorizationFailed, "skipping corrupt records requires DELETE on the topic")
+	case q.From < 0 || q.To <= q.From:
+		return nil, errcode.New(errcode.InvalidRequest, "invalid offset range %d to %d", q.From, q.To)
+	case q.ValidateOnly:
+		c.AuditOnlyIfDenied()
+	}
+	p := kafka.TopicPartition{Topic: c.subject(), Partition: q.Partition}
+	skipped, err := h.cfg.Replicas.Repairs().Skip(ctx, p, q.From, q.To, repair.SkipOptions{DryRun: q.ValidateOnly, Force: q.Force})
+	ranges := make([]scrubbing.Range, len(skipped))
+	for i, r := range skipped {
+		if ranges[i] = scrubbing.Range(r); !q.ValidateOnly {
+			h.cfg.Replicas.RecordLoss(loss.SkippedRecords, c.image.TopicByName(p.Topic), p.Partition, r.From, r.To)
 		}
-		p := kafka.TopicPartition{Topic: req.Subject, Partition: q.Partition}
-		skipped, err := h.cfg.Replicas.Repairs().Skip(ctx, p, q.From, q.To, repair.SkipOptions{DryRun: q.ValidateOnly, Force: q.Force})
-		ranges := make([]scrubbing.Range, len(skipped))
-		for i, r := range skipped {
-			if ranges[i] = scrubbing.Range(r); !q.ValidateOnly {
-				h.cfg.Replicas.RecordLoss(loss.SkippedRecords, c.image.TopicByName(p.Topic), p.Partition, r.From, r.To)
-			}
-		}
-		return ranges, nil, err
-	})
+	}
+	return ranges, err
 }

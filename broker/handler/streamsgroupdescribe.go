@@ -13,40 +13,23 @@ import (
 // uses a topic that the client may not describe.
 func (h *Handlers) streamsGroupDescribe(ctx context.Context, c *call, req *kmsg.StreamsGroupDescribeRequest) kmsg.Response {
 	res := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
-	res.Groups = []kmsg.StreamsGroupDescribeResponseGroup{}
+	reject := func(id string, err error) {
+		code, message := errcode.From(err)
+		g := kmsg.NewStreamsGroupDescribeResponseGroup()
+		g.Group, g.ErrorCode, g.ErrorMessage = id, int16(code), message
+		res.Groups = append(res.Groups, g)
+	}
 	allowed := *req
-	allowed.Groups = nil
-	for _, id := range req.Groups {
-		switch {
-		case !c.servesStreams():
-			res.Groups = append(res.Groups, hiddenGroup(id, errcode.UnsupportedVersion.Err()))
-		case !c.mayGroup(kmsg.ACLOperationDescribe, id):
-			res.Groups = append(res.Groups, hiddenGroup(id, errcode.GroupAuthorizationFailed.Err()))
-		default:
-			allowed.Groups = append(allowed.Groups, id)
-		}
-	}
-	if len(allowed.Groups) == 0 {
-		return res
-	}
+	allowed.Groups = c.describableGroups(req.Groups, c.servesStreams(), reject)
 	for _, g := range h.cfg.Streams.StreamsGroupDescribe(ctx, &allowed).Groups {
 		if !c.mayDescribeAll(g.Topology) {
-			g = hiddenGroup(g.Group, errcode.New(errcode.TopicAuthorizationFailed,
-				"The described group uses topics that the client is not authorized to describe."))
-		} else if req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = c.operations(kmsg.ACLResourceTypeGroup, g.Group)
+			reject(g.Group, errcode.New(errcode.TopicAuthorizationFailed, "The described group uses topics that the client is not authorized to describe."))
+			continue
 		}
+		g.AuthorizedOperations = c.groupOperations(req.IncludeAuthorizedOperations, g.Group, g.ErrorCode)
 		res.Groups = append(res.Groups, g)
 	}
 	return res
-}
-
-// hiddenGroup returns a group description that contains only an error.
-func hiddenGroup(id string, err error) kmsg.StreamsGroupDescribeResponseGroup {
-	g := kmsg.NewStreamsGroupDescribeResponseGroup()
-	code, message := errcode.From(err)
-	g.Group, g.ErrorCode, g.ErrorMessage, g.Members = id, int16(code), message, []kmsg.StreamsGroupDescribeResponseGroupMember{}
-	return g
 }
 
 // mayDescribeAll reports whether the client may describe all topics of a topology.
@@ -54,13 +37,12 @@ func (c *call) mayDescribeAll(t *kmsg.StreamsGroupDescribeResponseGroupTopology)
 	if t == nil {
 		return true
 	}
-	hidden := func(name string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, name) }
 	for _, s := range t.Subtopologies {
 		topics := slices.Concat(s.SourceTopics, s.RepartitionSinkTopics)
 		for _, own := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
 			topics = append(topics, own.Topic)
 		}
-		if slices.ContainsFunc(topics, hidden) {
+		if !c.mayDescribeTopics(topics) {
 			return false
 		}
 	}

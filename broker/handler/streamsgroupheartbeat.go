@@ -67,7 +67,7 @@ func (c *call) checkTopics(topics []string) error {
 	if illegal := named(func(name string) bool { return describe.TopicName(name) != nil }); illegal != "" {
 		return errcode.New(errcode.StreamsInvalidTopology, "Topic names %s are not valid topic names.", illegal)
 	}
-	if slices.ContainsFunc(topics, func(name string) bool { return !c.mayTopic(kmsg.ACLOperationDescribe, name) }) {
+	if !c.mayDescribeTopics(topics) {
 		return errcode.TopicAuthorizationFailed.Err()
 	}
 	return nil

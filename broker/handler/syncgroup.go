@@ -12,15 +12,11 @@ import (
 //
 // It responds once the group leader has sent the assignment. v3 adds static members. From v5, the request must name the group's protocol.
 func (h *Handlers) syncGroup(ctx context.Context, c *call, req *kmsg.SyncGroupRequest) kmsg.Response {
-	res := req.ResponseKind().(*kmsg.SyncGroupResponse)
-	res.MemberAssignment = []byte{}
 	switch {
 	case req.Version >= 5 && (req.ProtocolType == nil || req.Protocol == nil):
-		res.ErrorCode = int16(errcode.InconsistentGroupProtocol)
-		return res
+		return c.failure(errcode.InconsistentGroupProtocol.Err())
 	case !c.mayGroup(kmsg.ACLOperationRead, req.Group):
-		res.ErrorCode = int16(errcode.GroupAuthorizationFailed)
-		return res
+		return c.failure(errcode.GroupAuthorizationFailed.Err())
 	}
 	defer c.beginWait()()
 	return h.cfg.Groups.SyncGroup(ctx, c.client(), req)

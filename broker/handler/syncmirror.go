@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,20 +19,11 @@ type MirrorSync interface {
 func (h *Handlers) syncMirror(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	q, invalid := mirrorstate.ReadSyncRequest(req.Subject, req.Document)
 	if invalid != nil {
-		return protocol.Failure(c.Request.Request, invalid)
+		return c.failure(invalid)
 	}
 	if q.Preflight == nil && len(q.LogStarts) == 0 { // Only this kind of request sends documents, and its decoded form is small.
 		c.ReleaseDocument()
 	}
-	endWait := c.beginWait()
-	result, err := h.cfg.MirrorSync.Sync(ctx, q)
-	endWait()
-	res := req.ResponseKind().(*protocol.DocumentResponse)
-	if err == nil {
-		res.Document, err = json.Marshal(result)
-	}
-	if err != nil {
-		return protocol.Failure(c.Request.Request, err)
-	}
-	return res
+	defer c.beginWait()()
+	return c.documentResponse(h.cfg.MirrorSync.Sync(ctx, q))
 }

@@ -21,24 +21,38 @@ func (h *Handlers) txnOffsetCommit(ctx context.Context, c *call, req *kmsg.TxnOf
 	denied := c.deniesOffsets(req)
 	accepted := *req
 	accepted.Topics = nil
-	var at []*int16 // the result slot of each partition passed to the coordinator
+	var at resultSlots
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		out := make([]kmsg.TxnOffsetCommitResponseTopicPartition, len(requested.Partitions))
 		res.Topics = append(res.Topics, kmsg.TxnOffsetCommitResponseTopic{Topic: requested.Topic, TopicID: requested.TopicID, Partitions: out})
-		topic, slots := c.filterOffsets(requested, req.Version >= 6, denied, out)
-		if len(slots) > 0 {
-			accepted.Topics, at = append(accepted.Topics, topic), append(at, slots...)
+		t, code := c.groupTopic(req.Version >= 6, requested.Topic, requested.TopicID, denied)
+		var partitions []kmsg.TxnOffsetCommitRequestTopicPartition
+		for j, p := range requested.Partitions {
+			out[j].Partition = p.Partition
+			if at.accept(t, code, p.Partition, &out[j].ErrorCode) {
+				partitions = append(partitions, p)
+			}
+		}
+		if len(partitions) > 0 { // The topic ID is stored with the offset, regardless of the request version.
+			accepted.Topics = append(accepted.Topics, kmsg.TxnOffsetCommitRequestTopic{Topic: t.Name, TopicID: t.ID, Partitions: partitions})
 		}
 	}
 	if len(at) == 0 {
 		return res
 	}
-	endWait := c.beginWait()
-	codes := h.commitInTransaction(ctx, c, &accepted)
-	endWait()
-	for i, code := range codes {
-		*at[i] = int16(loadingSince2(req.Version, code))
+	defer c.beginWait()()
+	guard, code := h.guardOffsets(ctx, c, &accepted)
+	if code != errcode.None {
+		for _, slot := range at {
+			*slot = int16(loadingSince2(req.Version, code))
+		}
+		return res
+	}
+	for _, t := range h.cfg.Groups.TxnOffsetCommit(ctx, c.client(), &accepted, guard).Topics {
+		for _, p := range t.Partitions {
+			*at[0], at = int16(loadingSince2(req.Version, errcode.Code(p.ErrorCode))), at[1:]
+		}
 	}
 	return res
 }
@@ -54,53 +68,6 @@ func (c *call) deniesOffsets(req *kmsg.TxnOffsetCommitRequest) errcode.Code {
 		return errcode.InvalidGroupID
 	}
 	return errcode.None
-}
-
-// filterOffsets returns the partitions of a topic that may be committed, with the topic's name and ID filled in, and the result slot of each. It sets
-// the errors of the other partitions in out.
-func (c *call) filterOffsets(
-	requested *kmsg.TxnOffsetCommitRequestTopic, byID bool, denied errcode.Code, out []kmsg.TxnOffsetCommitResponseTopicPartition,
-) (accepted kmsg.TxnOffsetCommitRequestTopic, at []*int16) {
-	name, code := c.groupTopic(byID, requested.Topic, requested.TopicID)
-	if denied != errcode.None {
-		code = denied
-	}
-	t := c.image.TopicByName(name)
-	if accepted.Topic = name; t != nil {
-		accepted.TopicID = t.ID // stored with the offset
-	}
-	for i := range requested.Partitions {
-		out[i].Partition = requested.Partitions[i].Partition
-		switch {
-		case code != errcode.None:
-			out[i].ErrorCode = int16(code)
-		case t.Partition(kafka.PartitionID(out[i].Partition)) == nil:
-			out[i].ErrorCode = int16(errcode.UnknownTopicOrPartition)
-		default:
-			accepted.Partitions, at = append(accepted.Partitions, requested.Partitions[i]), append(at, &out[i].ErrorCode)
-		}
-	}
-	return accepted, at
-}
-
-// commitInTransaction commits the offsets in q after it has ensured that the group's partition belongs to the transaction. It returns an error code
-// for each partition.
-func (h *Handlers) commitInTransaction(ctx context.Context, c *call, q *kmsg.TxnOffsetCommitRequest) (codes []errcode.Code) {
-	guard, code := h.guardOffsets(ctx, c, q)
-	if code != errcode.None {
-		for _, t := range q.Topics {
-			for range t.Partitions {
-				codes = append(codes, code)
-			}
-		}
-		return codes
-	}
-	for _, t := range h.cfg.Groups.TxnOffsetCommit(ctx, c.client(), q, guard).Topics {
-		for _, p := range t.Partitions {
-			codes = append(codes, errcode.Code(p.ErrorCode))
-		}
-	}
-	return codes
 }
 
 // guardOffsets returns the verification guard that is required to append the offsets to the group's partition. Offsets have no sequence numbers that

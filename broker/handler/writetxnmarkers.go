@@ -41,7 +41,7 @@ var coordinatorClientID = regexp.MustCompile(`^broker-\d+-(transactions|txn-mark
 func (h *Handlers) writeTxnMarkers(ctx context.Context, c *call) (listener.Response, error) {
 	req := c.Body.(*kmsg.WriteTxnMarkersRequest)
 	c.Exempt() // sent by coordinators
-	fromCoordinator := c.ClientID != nil && coordinatorClientID.MatchString(*c.ClientID) && c.mayCluster(kmsg.ACLOperationClusterAction)
+	fromCoordinator := coordinatorClientID.MatchString(c.clientID()) && c.mayCluster(kmsg.ACLOperationClusterAction)
 	if fromCoordinator {
 		c.AuditOnlyIfDenied()
 	}
