@@ -1,12 +1,13 @@
 package nodedir
 
 import (
-	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/vfs"
@@ -18,6 +19,8 @@ const RestoreFile = "kvorum-restored"
 
 // oldProgressFile is where releases up to 0.10.0 keep that JSON object.
 const oldProgressFile = "kvorum-restoring"
+
+var digest = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 // isRestoreFile reports whether a file of the metadata log directory belongs to the state of a restore.
 func isRestoreFile(name string) bool {
@@ -32,7 +35,11 @@ func ReadRestore(dir string) (content []byte, complete bool, err error) {
 	if content, err = readall.File(filepath.Join(dir, RestoreFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil, false, nil
 	}
-	return content, err == nil && !bytes.HasPrefix(content, []byte("{")), err
+	if complete = digest.Match(content); err == nil && !complete && !json.Valid(content) {
+		return nil, false, fmt.Errorf("%s is corrupt: remove it if the restore of this node has completed, and otherwise empty the log directories and format them",
+			filepath.Join(dir, RestoreFile))
+	}
+	return content, complete, err
 }
 
 // WriteRestore durably replaces the content of RestoreFile. Only the owner can read it, because the progress has the credentials of the first users.

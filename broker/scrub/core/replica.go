@@ -272,5 +272,5 @@ func (r *Replica) DropObsolete(replicas []kafka.BrokerID, localStart kafka.Offse
 	}
 }
 
-// peerPrefix is the start of a PeerFailure. The state file identifies the peer only by this text.
+// peerPrefix is the start of a PeerFailure. The stored state identifies the peer only by this text.
 func peerPrefix(peer kafka.BrokerID) string { return "broker " + strconv.Itoa(int(peer)) + ": " }

@@ -31,6 +31,11 @@ func (env *environment) closed(e *logEntry) closedLog {
 	return closedLog{env.o.FS, env.o.FS.PathJoin(e.parent.Path, e.name), flushed, e.foreign}
 }
 
+// removed returns the directory of a retained log or a stray. Its first description has given it a manifest.
+func (env *environment) removed(parent *directory, name string) closedLog {
+	return closedLog{fs: env.o.FS, path: env.o.FS.PathJoin(parent.Path, name), flushed: true}
+}
+
 func (c closedLog) manifest() (*manifest.Manifest, error) {
 	names, err := c.fs.List(c.path)
 	if err != nil {
@@ -56,7 +61,11 @@ func (c closedLog) describe(name string, content any, sync bool) error {
 	if !sync {
 		return m.Save()
 	}
-	m.RequireSync() // A killed process may have written the same edit.
+	// The description may vouch for new files, and a killed process may have replaced the manifest or written the same edit.
+	if err := vfs.SyncDir(c.fs, c.path); err != nil {
+		return err
+	}
+	m.RequireSync()
 	return m.Sync()
 }
 
@@ -69,7 +78,7 @@ func readDescription(fs vfs.FS, path string, into any) error {
 	if text := m.Description(fs.PathBase(path)); text != "" {
 		return jsondoc.Decode([]byte(text), into)
 	}
-	if origin, _ := m.Origin(); origin == manifest.Lost {
+	if origin, _ := m.Origin(); origin == manifest.Lost && m.Last().Sequence == 0 { // A stored origin comes with intact entries.
 		return fmt.Errorf("the manifest in %s is corrupt", path)
 	}
 	return nil

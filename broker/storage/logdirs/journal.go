@@ -109,7 +109,7 @@ func (d *Dirs) takeOver(dir *directory) error {
 	names, err := d.o.FS.List(dir.Path)
 	for _, name := range names {
 		if importer.ObsoleteInLogDir(name) || slices.Contains(obsoleteMarks, name) {
-			err = errors.Join(err, d.sidecars(dir, "").Remove(name))
+			err = errors.Join(err, d.sidecars(dir).Remove(name))
 		}
 	}
 	return err
@@ -117,7 +117,7 @@ func (d *Dirs) takeOver(dir *directory) error {
 
 // markRelease durably creates the release marks that a directory lacks.
 func (d *Dirs) markRelease(dir *directory) error {
-	files := d.sidecars(dir, "")
+	files := d.sidecars(dir)
 	missing := slices.DeleteFunc(slices.Clone(journal.OwnMarks), func(name string) bool {
 		_, err := d.o.FS.Stat(files.At(name))
 		return err == nil

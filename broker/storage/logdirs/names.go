@@ -74,7 +74,7 @@ func dirName(p kafka.TopicPartition, kind dirKind, id kafka.UUID) string {
 	return p.Topic[:min(len(p.Topic), maxDirName-len(tail))] + tail
 }
 
-// sidecars returns a log directory, or the subdirectory with the given name, for access to kvorum's own files.
-func (env *environment) sidecars(dir *directory, name string) sidecar.Dir {
-	return sidecar.Dir{FS: env.o.FS, Path: env.o.FS.PathJoin(dir.Path, name)}
+// sidecars returns a log directory for access to kvorum's own files.
+func (env *environment) sidecars(dir *directory) sidecar.Dir {
+	return sidecar.Dir{FS: env.o.FS, Path: dir.Path}
 }

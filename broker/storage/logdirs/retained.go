@@ -63,6 +63,8 @@ type Retained struct {
 	logs *Dirs
 	// nextEvictionMs is when disk space is next checked. Only maintain uses it.
 	nextEvictionMs int64
+	// describing keeps a restored log from opening its manifest while sync writes it. It is acquired before mu.
+	describing sync.Mutex
 
 	mu   sync.RWMutex
 	byID map[retainedID]*retainedEntry
@@ -139,8 +141,7 @@ func (r *Retained) closeLog(l *storage.Log, k *RetainedLog) bool {
 
 // writeMetadata describes a retained log under the name that its directory has or is about to get.
 func (r *Retained) writeMetadata(k *retainedEntry, name string, sync bool) error {
-	c := closedLog{fs: r.o.FS, path: r.o.FS.PathJoin(k.parent.Path, k.name), flushed: k.RecoveryPoint > 0}
-	return c.describe(name, retainedMetadata{k.RetainedLog, k.promised}, sync)
+	return r.removed(k.parent, k.name).describe(name, retainedMetadata{k.RetainedLog, k.promised}, sync)
 }
 
 // readRetained reads the description of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
@@ -275,6 +276,8 @@ func (r *Retained) restore(p kafka.TopicPartition, topic kafka.TopicID) (bool, e
 	}
 	k.detaching = true
 	r.mu.Unlock()
+	r.describing.Lock()
+	defer r.describing.Unlock()
 	name := dirName(p, current, kafka.UUID{})
 	err := persistTopicID(r.o.FS, r.o.FS.PathJoin(k.parent.Path, k.name), topic) // The log may have been deleted before its first flush.
 	if r.checkFsync(k.parent, err); err == nil {

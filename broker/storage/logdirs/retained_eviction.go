@@ -125,6 +125,8 @@ func (r *Retained) sync(k *retainedEntry, now int64) {
 			return // After any other error, the next call retries, unless the log was restored concurrently.
 		}
 	}
+	r.describing.Lock()
+	defer r.describing.Unlock()
 	r.mu.Lock()
 	if k.detaching {
 		r.mu.Unlock()

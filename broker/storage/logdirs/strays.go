@@ -109,7 +109,9 @@ func (st *Strays) addAtStartup(e *logEntry, reason deletion.StrayReason) error {
 	}
 	m := strayMetadata{Name: dirName(e.partition, stray, id), Topic: e.partition.Topic, Reason: reason, CreatedMs: st.wallMs(), HighWatermark: kafka.NoOffset}
 	path := st.o.FS.PathJoin(e.parent.Path, e.name)
-	_ = closedLog{fs: st.o.FS, path: path, foreign: e.foreign}.describe(m.Name, m, false) // see writeDescription
+	if reason != deletion.StrayUnknown { // Otherwise the corrupt manifest must stay, because it keeps the log from being deleted under its old name.
+		_ = closedLog{fs: st.o.FS, path: path, flushed: true, foreign: e.foreign}.describe(m.Name, m, false) // see writeDescription
+	}
 	if err := st.o.FS.Rename(path, st.o.FS.PathJoin(e.parent.Path, m.Name)); err != nil {
 		return fmt.Errorf("rename %s to a stray: %w", path, err)
 	}
@@ -252,7 +254,7 @@ func (st *Strays) update(s *strayEntry, change func(*strayMetadata)) error {
 	}
 	m := s.strayMetadata
 	change(&m)
-	if err := (closedLog{fs: st.o.FS, path: st.path(s), flushed: s.RecoveryPoint > 0}).describe(s.Name, m, true); err != nil {
+	if err := st.removed(s.parent, s.Name).describe(s.Name, m, true); err != nil {
 		st.checkFsync(s.parent, err)
 		return fmt.Errorf("update the description of %s: %w", st.path(s), err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
@@ -203,6 +204,36 @@ func TestDescriptionDoesNotHideALostManifest(t *testing.T) {
 		if err := storage.CheckStraySegments(mem, a.Path); err == nil || a.Stray.Reason != deletion.StrayUnassigned {
 			t.Errorf("got the reason %v, and the check returns %v", a.Stray.Reason, err)
 		}
+	}
+}
+
+func TestStrayWithoutAManifestIsNeitherTrustedNorRevived(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	mustStray(t, d, part("t", 0))
+	mustSucceed(t, mem.Remove(onlyStray(t, d).Path+"/"+sidecar.Manifest.Name))
+	d = reopen(t, d)
+	a := onlyStray(t, d)
+	if mustSucceed(t, d.Strays.MarkUnique(a.ID)); storage.CheckStraySegments(mem, a.Path) == nil {
+		t.Error("the new manifest counts as authoritative")
+	}
+	mustSucceed(t, d.Strays.Remove(a.ID))
+	if all := reopen(t, d).Strays.List(); len(all) > 0 {
+		t.Errorf("the removed stray is back: %+v", all)
+	}
+}
+
+func TestSyncedRetainedLogKeepsAllItsFilesInAPowerLoss(t *testing.T) {
+	mem := pebblevfs.NewCrashableMem()
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
+	l := mustCreate(t, d, part("t", 0))
+	appendN(t, l, 5, 1, 50, 0)
+	mustSucceed(t, vfs.SyncDir(mem, "/"), l.Flush(), logfile.Write(mem, "/a/t-0/later", nil))
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+	d.Retained.maintain()
+	path := "/a/" + d.Retained.byID[retainedID{topicA, 0}].name
+	if got, want := storagetest.ListAll(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), path), storagetest.ListAll(t, mem, path); len(got) != len(want) {
+		t.Errorf("got the files %v, want %v", got, want)
 	}
 }
 

@@ -234,7 +234,7 @@ func TestARecordedTopicIDDoesNotApply(t *testing.T) {
 			overwriteFile(t, mem, inventory, strings.ReplaceAll(string(text), signedTopic(1).String(), signedTopic(2).String()))
 		}},
 		"the log was deleted": {change: func(t *testing.T, mem *pebblevfs.MemFS, d *Dirs) {
-			mustSucceed(t, d.Delete(part("t", 0)), mem.MkdirAll("/a/t-0", 0o755), d.sidecars(d.dirs[0], "t-0").Create("00000000000000000000.log"))
+			mustSucceed(t, d.Delete(part("t", 0)), mem.MkdirAll("/a/t-0", 0o755), d.sidecars(d.dirs[0]).Create("t-0/00000000000000000000.log"))
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// value is a sidecar.Value or sidecar.Table of a log directory.
+// value is the sidecar.Value of a log directory.
 type value struct {
 	journal.Value
 	env *environment
@@ -27,11 +27,6 @@ func (env *environment) valueIn(dir *directory, key sidecar.Key) value {
 // Store implements sidecar.Value.
 func (v value) Store(content any) error {
 	return v.write(func() error { return v.Value.Store(content) })
-}
-
-// StoreRows implements sidecar.Table.
-func (v value) StoreRows(rows map[string]string) error {
-	return v.write(func() error { return v.Value.StoreRows(rows) })
 }
 
 func (v value) write(store func() error) error {
@@ -66,8 +61,39 @@ func (d *Dirs) Values(key sidecar.Key) (all []sidecar.Value) {
 	return all
 }
 
-// Table returns a table in the journal of the first online log directory.
-func (d *Dirs) Table(key sidecar.Key) sidecar.Table { return d.valueIn(d.firstOnline(), key) }
+// table is a sidecar.Table. Its rows are in the directory that was the first online one at the last write, and the value under its own key is that time.
+type table struct {
+	dirs *Dirs
+	key  sidecar.Key
+}
+
+// Table returns a table that moves to another log directory when one fails.
+func (d *Dirs) Table(key sidecar.Key) sidecar.Table { return table{d, key} }
+
+// latest returns the directory that was written last, and when.
+func (t table) latest() (v value, writtenMs int64) {
+	v = t.dirs.valueIn(t.dirs.firstOnline(), t.key)
+	for _, dir := range t.dirs.dirs {
+		var ms int64
+		if other := t.dirs.valueIn(dir, t.key); other.Load(&ms) == nil && ms > writtenMs {
+			v, writtenMs = other, ms
+		}
+	}
+	return v, writtenMs
+}
+
+// Rows implements sidecar.Table.
+func (t table) Rows() (rows []string, lost bool) {
+	v, _ := t.latest()
+	return v.Rows(), t.dirs.firstOnline().journal.ValuesLost
+}
+
+// StoreRows implements sidecar.Table.
+func (t table) StoreRows(rows map[string]string) error {
+	_, previousMs := t.latest()
+	v := t.dirs.valueIn(t.dirs.firstOnline(), t.key)
+	return v.write(func() error { return v.StoreRows(rows, max(t.dirs.wallMs(), previousMs+1)) })
+}
 
 // firstOnline returns the first online directory, or an offline one if there is none.
 func (d *Dirs) firstOnline() *directory {
@@ -86,7 +112,7 @@ func ValueIn(fs vfs.FS, logDir string, key sidecar.Key, into any) error {
 // endIncarnation keeps the broker from resuming its incarnation if a journal has lost its values, because its leaders then do not know which replicas they
 // must wait for. It must precede the first write of the journal, which removes the evidence.
 func (d *Dirs) endIncarnation(dir *directory) error {
-	files := d.sidecars(dir, "")
+	files := d.sidecars(dir)
 	if _, err := d.o.FS.Stat(files.At(sidecar.Incarnation.Name)); !dir.journal.ValuesLost || errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}

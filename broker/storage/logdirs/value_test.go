@@ -158,12 +158,24 @@ func TestStoreWritesOnlyWhatHasChanged(t *testing.T) {
 	before := edits()
 	delete(rows, "7")
 	mustSucceed(t, d.Table(sidecar.ScrubState).StoreRows(rows), d.Value("/a", sidecar.ISRJournal).Store(1))
-	if added, appended := bytes.CutPrefix(edits(), before); !appended || bytes.Count(added, []byte("\n")) != 2 {
+	if added, appended := bytes.CutPrefix(edits(), before); !appended || bytes.Count(added, []byte("\n")) != 3 {
 		t.Errorf("got %d bytes of new edits, appended: %t", len(added), appended)
 	}
 	d = mustOpenDirs(t, dirsOptions(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/a"))
 	if got, lost := d.Table(sidecar.ScrubState).Rows(); len(got) != 999 || lost {
 		t.Errorf("got %d rows after a power loss, lost: %t", len(got), lost)
+	}
+}
+
+func TestTableOutlivesItsDirectoryAndIgnoresItsReturn(t *testing.T) {
+	o := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b")
+	d := mustOpenDirs(t, o)
+	mustSucceed(t, d.Table(sidecar.ScrubState).StoreRows(map[string]string{"x": "1"}))
+	d.fail(d.dirs[0], syscall.EIO)
+	mustSucceed(t, d.Table(sidecar.ScrubState).StoreRows(map[string]string{"x": "2"}))
+	_ = d.Close(1) // It reports the failed directory.
+	if rows, _ := mustOpenDirs(t, o).Table(sidecar.ScrubState).Rows(); !slices.Equal(rows, []string{"2"}) {
+		t.Errorf("got the rows %q", rows)
 	}
 }
 

@@ -108,7 +108,8 @@ var (
 	Restored = define(File{
 		Name: "kvorum-restored", Place: InMetadataDir, Owner: "broker/remote/restore", Format: Unchecked, Write: Replaced,
 		Purpose: "The node was restored from a backup, or must not start because that restore is incomplete.",
-		IfLost:  "After an incomplete restore, the node can start with a part of the files. A complete one also shows in the metadata and the remote segment catalog.",
-		Others:  Ignore,
+		IfLost: "A corrupt file stops the startup. Without the file, the node can start with a part of an incomplete restore. " +
+			"A complete one also shows in the metadata and the remote segment catalog.",
+		Others: Ignore,
 	})
 )

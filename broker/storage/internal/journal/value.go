@@ -2,6 +2,7 @@ package journal
 
 import (
 	"encoding/json"
+	"strconv"
 
 	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/importer"
@@ -12,7 +13,7 @@ import (
 
 const valueKey = "value/"
 
-// Value is the sidecar.Value or sidecar.Table that has a key in a journal.
+// Value is the sidecar.Value that has a key in a journal.
 type Value struct {
 	Journal *Journal
 	Key     sidecar.Key
@@ -35,18 +36,18 @@ func (v Value) Store(content any) error {
 	return v.Journal.File.Store(map[string]string{valueKey + string(v.Key): string(text)})
 }
 
-// Rows implements sidecar.Table.
-func (v Value) Rows() (rows []string, lost bool) {
+// Rows returns the values whose keys are rows of this one.
+func (v Value) Rows() (rows []string) {
 	prefix := valueKey + string(v.Key.Row(""))
 	for _, name := range v.Journal.Keys(prefix) {
 		rows = append(rows, v.Journal.Get(prefix+name))
 	}
-	return rows, v.Journal.ValuesLost
+	return rows
 }
 
-// StoreRows implements sidecar.Table.
-func (v Value) StoreRows(rows map[string]string) error {
-	prefix, entries := valueKey+string(v.Key.Row("")), map[string]string{}
+// StoreRows durably replaces the result of Rows, and sets the value itself to a time.
+func (v Value) StoreRows(rows map[string]string, ms int64) error {
+	prefix, entries := valueKey+string(v.Key.Row("")), map[string]string{valueKey + string(v.Key): strconv.FormatInt(ms, 10)}
 	for _, name := range v.Journal.Keys(prefix) {
 		entries[prefix+name] = ""
 	}
