@@ -13,7 +13,6 @@ import (
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/losses"
 	"kvorum/metadatalog/replay"
-	"kvorum/protocol/loss"
 )
 
 // incarnations implements replica.Incarnations.
@@ -34,17 +33,17 @@ func (i incarnations) Lost(p kafka.TopicPartition, found storage.Loss) {
 // Ledger returns the losses that this broker knows and the metadata log lacks.
 func (b *Broker) Ledger() *ledger.Ledger { return b.replicas.Ledger() }
 
-// followLostTails shows the recorded lost tails to the group coordinator. It omits the topics that have opted out of flushing, whose commits have
-// their own evidence.
+// followLostTails shows the group coordinator the recorded losses after which offsets may be reused. It omits the topics that have opted out of flushing,
+// whose commits have their own evidence.
 func (b *Broker) followLostTails(c *image.Changes) {
 	if table := losses.Table.Resource(); c.Old.Config(table) == c.New.Config(table) {
 		return
 	}
 	tails := groupcore.LostTails{}
-	for _, l := range losses.All(c.New) {
-		t := c.New.Topic(l.TopicID)
-		if l.Cause == loss.LostTail && l.From >= 0 && t != nil && b.replicas.TopicConfig(t.Name).FlushMessages == 1 {
-			tails[kafka.TopicPartition{Topic: t.Name, Partition: l.Partition}] = l
+	for _, l := range losses.OfElections(c.New) {
+		if t := c.New.Topic(l.TopicID); t != nil && b.replicas.TopicConfig(t.Name).FlushMessages == 1 {
+			tp := kafka.TopicPartition{Topic: t.Name, Partition: l.Partition}
+			tails[tp] = append(tails[tp], l)
 		}
 	}
 	b.groups.SetLostTails(tails)

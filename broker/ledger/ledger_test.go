@@ -131,3 +131,18 @@ func TestLossStaysUnderApacheKafkaControllersUntilCleared(t *testing.T) {
 		t.Errorf("clearing returns %v and leaves %q", err, l.lines)
 	}
 }
+
+func TestOlderCopyOfADirectoryNeverEndsTheLoss(t *testing.T) {
+	for first, ends := range map[uint64]bool{6: false, 7: true} {
+		l := open(t, nil)
+		l.NoteTail(partition, loss.Tail{Committed: 60, Flushed: 60, Manifest: loss.ManifestEdit{ID: 1, Sequence: 7}})
+		for _, sequence := range []uint64{first, first + 1} { // Each start can add edits.
+			l.RefuteTail(partition, loss.ManifestEdit{ID: 1, Sequence: sequence}, 60)
+			l.Save()
+			l = open(t, l.lines)
+		}
+		if tail := l.ReportTail(partition, true); (tail == nil) != ends {
+			t.Errorf("a copy with edit %d leaves the evidence %+v", first, tail)
+		}
+	}
+}

@@ -43,11 +43,17 @@ func (l *Ledger) RemoveTails(obsolete func(statetable.Partition) bool) {
 	}
 }
 
-// RefuteTail forgets the evidence of a replica whose directory an operator has put back: the log has the same manifest and the same end again.
-func (l *Ledger) RefuteTail(p statetable.Partition, manifest loss.ManifestID, end kafka.Offset) {
+// RefuteTail forgets the evidence of a replica whose directory an operator has put back: the log was opened with the same manifest, and has the same end.
+func (l *Ledger) RefuteTail(p statetable.Partition, opened loss.ManifestEdit, end kafka.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if t := l.tails[p]; manifest != 0 && manifest == t.Manifest && end == t.Flushed && end >= t.Committed {
+	switch t := l.tails[p]; {
+	case opened.ID == 0 || opened.ID != t.Manifest.ID:
+	case opened.Sequence < t.Manifest.Sequence: // The broker's own edits would let this older copy reach the sequence number.
+		t.Manifest = loss.ManifestEdit{}
+		l.tails[p] = t
+		l.changed()
+	case end == t.Flushed && end >= t.Committed:
 		delete(l.tails, p)
 		l.changed()
 	}

@@ -43,7 +43,7 @@ func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
 // refuteTail shows the end of the log to the ledger, unless the log is incomplete.
 func (p *Partition) refuteTail() {
 	if _, incomplete := p.Log().Gap(); !incomplete {
-		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().ManifestID(), p.Log().LogEnd())
+		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().OpenedManifest(), p.Log().LogEnd())
 	}
 }
 
@@ -56,8 +56,10 @@ func (p *Partition) observeTail(state *image.Partition) {
 }
 
 // acceptGap makes an incomplete log the partition's history. That removes the evidence, so the broker first keeps the loss, unless a controller has it.
-func (p *Partition) acceptGap(from kafka.Offset) error {
-	if found := p.lossFrom(loss.IncompleteLog, from); !recorded.Covers(p.owner.image.Load(), found) {
+func (p *Partition) acceptGap(from kafka.Offset, epoch kafka.LeaderEpoch) error {
+	found := p.lossFrom(loss.IncompleteLog, from)
+	found.LeaderEpoch = epoch - 1
+	if !recorded.Covers(p.owner.image.Load(), found) {
 		p.owner.ledger.Add(found)
 	}
 	return p.Log().AcceptGap()

@@ -311,7 +311,7 @@ func (p *Partition) closeGap(a assignment) bool {
 	switch {
 	case !ok || a.state.Leader == kafka.NoLeader:
 	case a.state.Leader == p.owner.self:
-		if err := p.acceptGap(gap); err != nil {
+		if err := p.acceptGap(gap, a.state.LeaderEpoch); err != nil {
 			fault = p.owner.failed(p, err)
 		}
 	default:

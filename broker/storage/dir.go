@@ -52,6 +52,7 @@ type partitionDir struct {
 	checkName func() error  // Owner.CheckDirName
 	// manifest has the log's state. Open replaces it before the log is shared.
 	manifest *manifest.Manifest
+	opened   editlog.Position          // the last edit that Open has read
 	announce func(ManifestExpectation) // calls Owner.ManifestCommitted
 
 	// announcing guards the next two fields. announced is the last sequence number that the owner knows of, and obsolete lists the files of an earlier release

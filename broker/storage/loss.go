@@ -74,5 +74,7 @@ func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	return kafka.EpochOffset{Epoch: l.epochs.At(gap - 1), Offset: gap}, epochs
 }
 
-// ManifestID identifies this replica's log, and any copy of its directory. A rebuilt manifest has another ID.
-func (l *Log) ManifestID() loss.ManifestID { return loss.ManifestID(l.dir.manifest.Last().ID) }
+// OpenedManifest returns the last edit that the manifest had before Open changed it.
+func (l *Log) OpenedManifest() loss.ManifestEdit {
+	return loss.ManifestEdit{ID: uint64(l.dir.opened.ID), Sequence: l.dir.opened.Sequence}
+}

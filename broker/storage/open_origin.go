@@ -30,6 +30,7 @@ func (l *loader) loadManifest(names []string) error {
 		return err
 	}
 	l.dir.manifest = m
+	l.dir.opened = m.Last()
 	l.dir.obsolete = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !importer.Obsolete(name) })
 	l.origin, _ = m.Origin()
 	l.derived.inherited = l.origin == manifest.Foreign

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"kvorum/admin/health"
@@ -177,9 +178,59 @@ func TestDirectoryThatIsPutBackEndsTheLoss(t *testing.T) {
 	}
 }
 
+func TestOlderCopyWithTheSameEndDoesNotEndTheLoss(t *testing.T) {
+	t.Parallel()
+	c, backup := startLossCluster(t), t.TempDir()
+	copyLog := func(from, to string) {
+		c.Stop(1)
+		to = filepath.Join(to, "orders-0")
+		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, os.DirFS(filepath.Join(from, "orders-0"))), c.Start(t.Context(), 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	done(t, "topic", "create", "orders", "--partitions", "1", "-b", c.Bootstrap)
+	c.produce("orders", 10)
+	copyLog(c.dir, backup)
+	done(t, "topic", "trim", "orders", "--offset", "5", "--yes", "-b", c.Bootstrap)
+	c.restart("orders-0")
+	c.await("orders-0 unaccepted-tail 0 to at least 9")
+	copyLog(backup, c.dir)
+	c.await("orders-0 unaccepted-tail 10 and later")
+}
+
+// The committed offset is beyond the end of the log, as if the checkpoints were too old to show a lost tail.
+func TestIncompleteLogLowersOffsetsToItsEnd(t *testing.T) {
+	t.Parallel()
+	for _, compares := range []string{"true", "false"} {
+		c := startLossCluster(t, kvorumtest.Property("unclean.recovery.manager.enabled", compares))
+		done(t, "topic", "create", "orders", "--partitions", "1", "-c", "segment.ms=1", "-c", "unclean.leader.election.enable=true", "-b", c.Bootstrap)
+		c.restart() // The records are then not in leader epoch 0.
+		c.produceSegments("orders")
+		client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap))
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = kadm.NewClient(client).CommitAllOffsets(t.Context(), "g", kadm.Offsets{"orders": {0: {Topic: "orders", At: 7, LeaderEpoch: -1}}})
+		if client.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.loseSegment("orders")
+		c.await("orders-0 incomplete-log 2 and later")
+		c.produce("orders", 4)
+		if got := done(t, "topic", "consume", "orders", "-g", "g", "-n", "1", "-f", "%o", "-b", c.Bootstrap); got != "5" {
+			t.Errorf("comparing logs is %s: the group continues at offset %s", compares, got)
+		}
+	}
+}
+
 // loseSegmentAndManifest gives a new topic one segment per record, and restarts the node without the segment at offset 2 and the manifest.
 func (c *lossCluster) loseSegmentAndManifest(topic string) {
 	done(c.t, "topic", "create", topic, "--partitions", "1", "-c", "segment.ms=1", "-b", c.Bootstrap)
+	c.produceSegments(topic)
+	c.loseSegment(topic)
+}
+
+func (c *lossCluster) produceSegments(topic string) {
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.Bootstrap))
 	if err != nil {
 		c.t.Fatal(err)
@@ -192,6 +243,9 @@ func (c *lossCluster) loseSegmentAndManifest(topic string) {
 			c.t.Fatal(err)
 		}
 	}
+}
+
+func (c *lossCluster) loseSegment(topic string) {
 	segment := filepath.Join(topic+"-0", "00000000000000000002")
 	c.restart(segment+".log", segment+".index", segment+".timeindex", filepath.Join(topic+"-0", "kvorum-manifest"))
 }

@@ -5,6 +5,7 @@
 package losses
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -24,6 +25,15 @@ var Table = statetable.New[loss.Key, loss.Loss]("losses", loss.Key.String, loss.
 
 // All returns the losses in the order of their keys' text. An entry that cannot be decoded is a loss about which only its key is known.
 func All(im *image.Image) []loss.Loss { return slices.Collect(after(im, "")) }
+
+// OfElections returns the losses at which a new leader has reused offsets or may reuse them, in the order of their leader epochs.
+func OfElections(im *image.Image) []loss.Loss {
+	all := slices.DeleteFunc(All(im), func(l loss.Loss) bool {
+		return !slices.Contains([]loss.Cause{loss.LostTail, loss.IncompleteLog, loss.UncleanElection}, l.Cause.AfterElection())
+	})
+	slices.SortStableFunc(all, func(a, b loss.Loss) int { return cmp.Compare(a.LeaderEpoch, b.LeaderEpoch) })
+	return all
+}
 
 // Page returns the page that a query selects. It decodes no other entries, except the one that follows the page.
 func Page(im *image.Image, q loss.Query) loss.Page { return loss.PageOf(after(im, q.After), q) }
@@ -65,11 +75,11 @@ func Get(im *image.Image, key loss.Key) (loss.Loss, bool) {
 	return l, found
 }
 
-// Covers reports whether the table has an entry, accepted or not, that starts at or before a loss.
+// Covers reports whether the table has an entry, accepted or not, that starts at or before a loss and is not from an earlier election.
 func Covers(im *image.Image, l loss.Loss) bool {
 	return slices.ContainsFunc([]loss.Cause{l.Cause, l.Cause.BeforeElection()}, func(cause loss.Cause) bool {
 		entry, found := Get(im, l.As(cause).Key)
-		return found && entry.From <= l.From
+		return found && entry.From <= l.From && entry.LeaderEpoch >= l.LeaderEpoch
 	})
 }
 

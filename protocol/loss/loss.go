@@ -101,7 +101,7 @@ type Loss struct {
 	LastMs  int64 `json:"last_ms"`
 	// Accepted is set in an unaccepted entry between the operator's request and the election.
 	Accepted bool `json:"accepted,omitempty"`
-	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader. In a lost tail, it is the last epoch before the latest election.
+	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader. After an election, it is the last epoch before the latest one.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
 	// Overtaken is true if an unaccepted entry no longer keeps its partition offline, because the topic was deleted or a controller that does not know the
 	// table has elected a leader. The loss then counts as one with the cause Cause.AfterElection. The field is derived from the metadata, and is not stored.
@@ -162,13 +162,16 @@ type Tail struct {
 	Committed kafka.Offset `json:"committed"`
 	// Flushed is an offset up to which the log was flushed, or kafka.NoOffset if the checkpoints are lost too.
 	Flushed kafka.Offset `json:"flushed"`
-	// Manifest is the ID of the log's manifest if its directory went missing after a clean shutdown, at which the log ended at Flushed. Otherwise it is 0. Log
-	// reports omit it.
-	Manifest ManifestID `json:"manifest,omitempty"`
+	// Manifest is the last edit of the log's manifest if its directory went missing after a clean shutdown, at which the log ended at Flushed. Otherwise it is
+	// zero. Log reports omit it.
+	Manifest ManifestEdit `json:"manifest,omitzero"`
 }
 
-// ManifestID identifies the manifest of one replica's log.
-type ManifestID uint64
+// ManifestEdit identifies an edit in the manifest of one replica's log. Copies of the directory share the ID, and a rebuilt manifest has another one.
+type ManifestEdit struct {
+	ID       uint64 `json:"id"`
+	Sequence uint64 `json:"sequence"`
+}
 
 // UnknownTail is the evidence of a replica that has lost its log together with its checkpoints.
 var UnknownTail = Tail{Flushed: kafka.NoOffset}

@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"math"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -198,8 +199,8 @@ func TestUncleanElectionWhileRecovering(t *testing.T) {
 		t.Error(partitionText(p))
 	}
 	want := "PartitionChange v1 a-0 leader=1 isr=[1]\nBrokerRegistrationChange v0 2 epoch=6 fenced=1 shutdown=0\n"
-	if got := formatRecords(w.in.Image, w.log[before:]); got != want {
-		t.Errorf("got\n%swant\n%s", got, want)
+	if recorded, got, _ := strings.Cut(formatRecords(w.in.Image, w.log[before:]), "\n"); got != want || !strings.HasSuffix(recorded, `"leader_epoch":1}`) {
+		t.Errorf("got\n%s\n%swant the loss in epoch 1 and\n%s", recorded, got, want)
 	}
 }
 

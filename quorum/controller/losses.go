@@ -53,6 +53,7 @@ func knownLoss(in Input, l loss.Loss) (known loss.Loss, ok bool) {
 		ok = in.Image.Broker(kafka.BrokerID(l.Node)) != nil || in.Image.Controller(l.Node) != nil || slices.Contains(in.Settings.VoterIDs, l.Node)
 	} else if ref, part := find(in.Image, PartitionKey{l.TopicID, l.Partition}); part != nil {
 		known, ok = ref.loss(l.Cause, max(l.From, kafka.NoOffset), l.To, l.FirstMs), true
+		known.LeaderEpoch = l.LeaderEpoch
 	}
 	known.LastMs = l.LastMs
 	return known, ok

@@ -151,7 +151,9 @@ func (p *partitionPass) recordElection(ref partitionRef, c *partitionChange) {
 		tailRecorded = tailRecorded || unrefuted && cause == loss.UnacceptedTail
 	}
 	if c.choseUnclean && s.givesUp && !tailRecorded {
-		p.addLossRecords(losses.Record(p.img, ref.loss(loss.UncleanElection, s.from, kafka.NoOffset, p.wallMs))...)
+		l := ref.loss(loss.UncleanElection, s.from, kafka.NoOffset, p.wallMs)
+		l.LeaderEpoch = c.old.LeaderEpoch
+		p.addLossRecords(losses.Record(p.img, l)...)
 	}
 }
 

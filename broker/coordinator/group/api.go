@@ -26,7 +26,7 @@ func (g *Groups) dispatch(ctx context.Context, id string, c core.Client, q kmsg.
 			random = g.uuid()
 		}
 	}
-	a, code := g.submit(ctx, id, Request(c, random, q))
+	a, code := g.submit(ctx, id, Request(c, random, g.config.Load().LostTails, q))
 	return Response(q, a, code)
 }
 

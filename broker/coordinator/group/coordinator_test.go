@@ -579,7 +579,7 @@ type pendingCommit struct {
 }
 
 func (a *pendingCommit) request() []*logcore.Request {
-	r := Request(testClient, [16]byte{}, a.body)
+	r := Request(testClient, [16]byte{}, nil, a.body)
 	r.From = a
 	return []*logcore.Request{&r}
 }

@@ -37,12 +37,13 @@ type LeaderQuery struct {
 	Current, Wanted kafka.LeaderEpoch
 }
 
-// SetLostTails asynchronously gives evidence to the offsets that follow the given losses. A partition that is loading does so when it has loaded.
+// SetLostTails gives evidence to the offsets that follow the given losses. It stores the evidence asynchronously.
 func (g *Groups) SetLostTails(tails core.LostTails) {
-	g.Configure(func(next *core.Config) { next.LostTails = tails })
-	if len(tails) > 0 {
-		g.Send(core.LostTailsChanged{})
-	}
+	g.Configure(func(next *core.Config) {
+		next.LostTails = tails
+		next.LostTailsVersion++
+	})
+	g.Send(core.LostTailsChanged{})
 }
 
 // leaderTimeout limits how long a commit or an OffsetFetch request waits for partition leaders. A working leader responds from memory.
@@ -97,7 +98,7 @@ func (g *Groups) highWatermarks(ctx context.Context, q kmsg.Request) core.HighWa
 // checkFetched lowers the offsets in a response that follow lost records. It returns an error code if the request must fail as a whole.
 //
 // A consumer names its partitions, and must not start from an offset that may be too high. Such a request therefore gets a retriable error if the
-// check of an unflushed partition fails, or if an unconfirmed leader lacks the records. A tool that lists all offsets gets the stored offset.
+// check of an unflushed partition or a suspect offset fails. A tool that lists all offsets gets the stored offset.
 func (g *Groups) checkFetched(ctx context.Context, q *kmsg.OffsetFetchRequestGroup, stable bool, offsets []core.Unchecked) errcode.Code {
 	if g.leaders == nil {
 		return errcode.None
@@ -124,7 +125,7 @@ func (g *Groups) checkFetched(ctx context.Context, q *kmsg.OffsetFetchRequestGro
 // offsetCheck is the state of the check of one committed offset.
 type offsetCheck struct {
 	core.Unchecked
-	// suspected is true once a leader has reported that the records before the offset are missing. end is then the end of the records that it has.
+	// suspected is true once a recorded loss or a leader shows that records before the offset may be missing. end is the end of that leader's records.
 	suspected bool
 	end       kafka.Offset
 }
@@ -133,7 +134,7 @@ type offsetCheck struct {
 func (g *Groups) findLost(ctx context.Context, unchecked []core.Unchecked, retry bool) (lost, unknown []offsetCheck) {
 	offsets := make([]offsetCheck, len(unchecked))
 	for i := range unchecked {
-		offsets[i].Unchecked = unchecked[i]
+		offsets[i] = offsetCheck{Unchecked: unchecked[i], suspected: unchecked[i].Evidence.Suspect}
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -158,7 +159,7 @@ func (g *Groups) queryLeaders(ctx context.Context, offsets []offsetCheck) (round
 	var queries []LeaderQuery
 	for _, o := range offsets {
 		switch p, flushed := g.leaders.Partition(o.TopicPartition, o.TopicID); {
-		case p == nil, flushed && p.LeaderEpoch <= o.Evidence.Epoch, g.leaders.Mirrored(o.TopicID, o.Partition, o.Evidence.Epoch):
+		case p == nil, flushed && !o.suspected && p.LeaderEpoch <= o.Evidence.Epoch, g.leaders.Mirrored(o.TopicID, o.Partition, o.Evidence.Epoch):
 		case p.Leader == kafka.NoLeader:
 			round.leaderless = append(round.leaderless, o)
 		case p.LeaderEpoch < o.Evidence.Epoch: // This broker's metadata is stale.

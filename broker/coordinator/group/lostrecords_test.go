@@ -4,7 +4,9 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"kvorum/broker/coordinator/group/core"
 	"kvorum/broker/coordinator/statelog/memlog"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -14,11 +16,15 @@ import (
 // scriptedLeader is the leader of a partition in states that a real cluster passes through too quickly for a test. Every epoch ends at end.
 type scriptedLeader struct {
 	state                                 image.Partition
+	topic                                 kafka.TopicID
 	end                                   kafka.Offset
 	flushed, mirrored, hangs, unconfirmed bool
 }
 
-func (l *scriptedLeader) Partition(kafka.TopicPartition, kafka.TopicID) (*image.Partition, bool) {
+func (l *scriptedLeader) Partition(_ kafka.TopicPartition, topic kafka.TopicID) (*image.Partition, bool) {
+	if topic != l.topic {
+		return nil, false
+	}
 	return &l.state, l.flushed
 }
 
@@ -77,4 +83,77 @@ func TestOffsetIsLoweredOnlyOnAFinalResult(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The offset has neither evidence nor a topic ID, and the log has grown past it again.
+func TestOffsetAfterARecordedLossIsNeverReturned(t *testing.T) {
+	type world struct {
+		*Groups
+		log    *memlog.Log
+		leader *scriptedLeader
+		record func()
+	}
+	full := errcode.NotEnoughReplicas.Err()
+	for name, story := range map[string]func(world){
+		"the evidence is not stored yet": func(w world) {
+			w.Configure(func(c *core.Config) { c.LostTails = recordedLoss() })
+		},
+		"the offset is committed again before the evidence is stored": func(w world) {
+			w.Configure(func(c *core.Config) { c.LostTails = recordedLoss() })
+			time.Sleep(time.Second)
+			q := commitRequest("g", "events", 0, 200)
+			q.Topics[0].TopicID = w.leader.topic
+			w.OffsetCommit(context.Background(), testClient, q)
+		},
+		"the loss is cleared, and the coordinator fails over": func(w world) {
+			w.record()
+			w.SetLostTails(nil)
+			w.elect(w.log)
+		},
+		"the event is rolled back with a commit, and the loss is cleared": func(w world) {
+			release := make(chan struct{})
+			go w.read(context.Background(), 0, func(*core.State) any { return <-release })
+			synctest.Wait()
+			w.log.Fail(full)
+			go w.commit("other", "events", 0, 1)
+			w.record()
+			close(release)
+			synctest.Wait()
+			w.log.Fail(nil)
+			time.Sleep(time.Minute)
+			w.SetLostTails(nil)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := world{log: memlog.New(t), leader: &scriptedLeader{state: image.Partition{Leader: 1, LeaderEpoch: 3}, topic: kafka.UUID{1}, flushed: true}}
+			w.Groups = newGroups(t, w.log, func(c *Config) { c.Leaders = w.leader })
+			w.record = func() {
+				w.SetLostTails(recordedLoss())
+				synctest.Wait()
+			}
+			synctest.Wait()
+			if code := w.commit("g", "events", 0, 200); code != errcode.None {
+				t.Fatal(code)
+			}
+			story(w)
+			synctest.Wait()
+			fetch := func(stage string, want int64) {
+				for _, stable := range []bool{false, true} {
+					if got, code := w.fetchOffset("g", "events", 0, stable); got != want {
+						t.Errorf("%s, %s, stable=%t: got offset %d and %v, want offset %d", name, stage, stable, got, code, want)
+					}
+				}
+			}
+			w.leader.end = 100
+			fetch("before the election", -1)
+			w.leader.state.LeaderEpoch, w.leader.hangs = 4, true
+			fetch("hanging leader", -1)
+			w.leader.hangs = false
+			fetch("working leader", 100)
+		})
+	}
+}
+
+func recordedLoss() core.LostTails {
+	return core.LostTails{{Topic: "events"}: {{TopicID: kafka.UUID{1}, From: 100, LastMs: time.Now().UnixMilli(), LeaderEpoch: 3}}}
 }

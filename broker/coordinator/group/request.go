@@ -9,10 +9,11 @@ import (
 	"kvorum/protocol/errcode"
 )
 
-// Request converts a client's request for one group into a request for the core. random is used to generate a member ID.
-func Request(c core.Client, random [16]byte, q kmsg.Request) logcore.Request {
+// Request converts a client's request for one group into a request for the core. random is used to generate a member ID. Only OffsetFetch
+// uses tails, because a read has no Env.
+func Request(c core.Client, random [16]byte, tails core.LostTails, q kmsg.Request) logcore.Request {
 	if f, ok := q.(*kmsg.OffsetFetchRequest); ok && !f.RequireStable {
-		return logcore.Request{Settled: true, Read: func(s logcore.State) any { return s.(*core.Core).OffsetFetch(f) }}
+		return logcore.Request{Settled: true, Read: func(s logcore.State) any { return s.(*core.Core).OffsetFetch(f, tails) }}
 	}
 	return logcore.Request{Event: core.ClientRequest{Client: c, Body: q, Random: random}}
 }

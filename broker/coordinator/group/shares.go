@@ -188,7 +188,7 @@ func dispatchShare[A kmsg.Response](ctx context.Context, g *Groups, c core.Clien
 	if err != nil {
 		return p, a, errcode.CodeOf(err)
 	}
-	response, code := g.Submit(ctx, p, Request(c, [16]byte{}, q))
+	response, code := g.Submit(ctx, p, Request(c, [16]byte{}, nil, q))
 	a, _ = response.(A)
 	return p, a, code
 }

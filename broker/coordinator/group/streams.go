@@ -12,7 +12,7 @@ import (
 
 // StreamsGroupHeartbeat keeps a member of a streams group alive and returns its tasks (GroupCoordinatorService.streamsGroupHeartbeat).
 func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c core.Client, q *kmsg.StreamsGroupHeartbeatRequest) *streams.Response {
-	response, code := g.submit(ctx, q.Group, Request(c, [16]byte{}, q))
+	response, code := g.submit(ctx, q.Group, Request(c, [16]byte{}, nil, q))
 	if a, ok := response.(*streams.Response); ok {
 		return a
 	}

@@ -41,7 +41,8 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 	}
 	for p, tail := range dir.absent {
 		if dir.clean && recovery[p] > 0 { // A lost checkpoint also gives 0.
-			tail.Manifest = loss.ManifestID(dir.journal.Expectation(p.String()).ID)
+			x := dir.journal.Expectation(p.String())
+			tail.Manifest = loss.ManifestEdit{ID: uint64(x.ID), Sequence: x.Sequence}
 		}
 	}
 	if dir.clean { // Every log was flushed, and another program may have replaced logs since the topic IDs were recorded.

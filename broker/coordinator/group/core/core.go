@@ -12,6 +12,8 @@ import (
 type Core struct {
 	*State
 	Done Counters
+	// lostTailsVersion is the Config.LostTailsVersion for which the timer was last set. A rollback restores it, so the next step sets the timer again.
+	lostTailsVersion uint64
 }
 
 // NewCore returns the Core of an empty partition.
@@ -33,7 +35,7 @@ type ClientRequest struct {
 const maxExpiredPerStep = 500
 
 // Clone implements logcore.State.
-func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done} }
+func (c *Core) Clone() logcore.State { return &Core{c.State.Clone(), c.Done, c.lostTailsVersion} }
 
 // Step implements logcore.State. It accepts ClientRequest, GroupEvent, TopicsDeleted, TopicsRestored, LowerOffsets, LostTailsChanged and the events of
 // package core.
@@ -42,6 +44,16 @@ func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) l
 		NowMs: coreEnv.NowMs, WallMs: coreEnv.WallMs, UnconfirmedMs: coreEnv.UnconfirmedMs, StaleMetadata: coreEnv.StaleMetadata,
 		Config: coreEnv.World.(*Config), MaxBatch: coreEnv.MaxBatch,
 	}
+	out := c.step(env, token, e)
+	// A change during the last turn of a load is not in env, and its event is rejected. The timer fires in a later turn, and so sees the change.
+	if _, loaded := e.(logcore.Loaded); loaded || c.lostTailsVersion != env.Config.LostTailsVersion {
+		c.lostTailsVersion = env.Config.LostTailsVersion
+		out.Timers = append(out.Timers, env.lostTailsAfter(0))
+	}
+	return out
+}
+
+func (c *Core) step(env Env, token logcore.Token, e logcore.Event) logcore.Effects {
 	switch e := e.(type) {
 	case ClientRequest:
 		env.Random = e.Random
@@ -54,7 +66,9 @@ func (c *Core) Step(coreEnv logcore.Env, token logcore.Token, e logcore.Event) l
 		if e.Timer.Kind == expiryTimer {
 			return c.expire(env, e.Timer.Of)
 		}
-	case TopicsDeleted, TopicsRestored, GroupEvent, LowerOffsets, LostTailsChanged:
+	case LostTailsChanged:
+		return logcore.Effects{Replies: []logcore.Reply{{Token: token}}}
+	case TopicsDeleted, TopicsRestored, GroupEvent, LowerOffsets:
 		out := c.State.Step(env, e)
 		out.Replies = append(out.Replies, logcore.Reply{Token: token})
 		return c.done(out)

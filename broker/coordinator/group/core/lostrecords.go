@@ -23,8 +23,11 @@ type Evidence struct {
 	Epoch  kafka.LeaderEpoch
 	// Member is the checksum of the ID of the member that committed Offset. It is 0 if the commit did not come from a member.
 	Member uint32
+	// Suspect is true if a recorded loss may precede the offset. A consumer then never gets the offset unchecked.
+	Suspect bool
 }
 
+// evidenceSize excludes the byte that follows if Evidence.Suspect is true.
 const evidenceSize = 16
 
 func (e Evidence) exists() bool { return e.Offset > 0 }
@@ -32,7 +35,11 @@ func (e Evidence) exists() bool { return e.Offset > 0 }
 func (e Evidence) encode() []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, evidenceSize), uint64(e.Offset))
 	b = binary.BigEndian.AppendUint32(b, uint32(e.Epoch))
-	return binary.BigEndian.AppendUint32(b, e.Member)
+	b = binary.BigEndian.AppendUint32(b, e.Member)
+	if e.Suspect {
+		b = append(b, 1)
+	}
+	return b
 }
 
 // parseEvidence ignores trailing bytes, so that a later release can add fields.
@@ -42,6 +49,7 @@ func parseEvidence(b []byte) (Evidence, error) {
 	}
 	return Evidence{
 		Offset: kafka.Offset(binary.BigEndian.Uint64(b)), Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(b[8:])), Member: binary.BigEndian.Uint32(b[12:]),
+		Suspect: len(b) > evidenceSize && b[evidenceSize] == 1,
 	}, nil
 }
 
@@ -56,6 +64,7 @@ func (t *step) evidenceFor(ref offsetRef, key string, c *Committed, sender *comm
 		return Evidence{}
 	}
 	old, _ := t.offsets.Get(key)
+	old = t.env.Config.LostTails.apply(key, old)
 	inherits := old != nil && old.Evidence.exists() && old.TopicID == c.TopicID && c.LeaderEpoch <= old.Evidence.Epoch
 	reported, atRisk := sender.highWatermarks[kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}]
 	if !inherits && !atRisk {
@@ -73,7 +82,7 @@ func (t *step) evidenceFor(ref offsetRef, key string, c *Committed, sender *comm
 		return Evidence{Offset: c.Offset, Epoch: reported.Epoch, Member: member}
 	case inherits && (!known || sender.member != ""):
 		// The records may have been lost since the consumer read them. Only a non-member can deliberately commit beyond the end of the log.
-		return Evidence{Offset: min(c.Offset, old.Evidence.Offset), Epoch: old.Evidence.Epoch, Member: member}
+		return Evidence{Offset: min(c.Offset, old.Evidence.Offset), Epoch: old.Evidence.Epoch, Member: member, Suspect: old.Evidence.Suspect}
 	}
 	return Evidence{}
 }
@@ -109,7 +118,7 @@ func (c *Committed) IsLost(end kafka.Offset) bool {
 
 // OffsetFetch returns the response to a request in the v8 form. It is a *Fetched if any of its offsets has evidence, and otherwise a
 // *kmsg.OffsetFetchResponse.
-func (s *State) OffsetFetch(q *kmsg.OffsetFetchRequest) kmsg.Response {
+func (s *State) OffsetFetch(q *kmsg.OffsetFetchRequest, tails LostTails) kmsg.Response {
 	a := kmsg.NewPtrOffsetFetchResponse()
 	var unchecked []Unchecked
 	for i := range q.Groups {
@@ -122,8 +131,9 @@ func (s *State) OffsetFetch(q *kmsg.OffsetFetchRequest) kmsg.Response {
 					continue
 				}
 				tp := kafka.TopicPartition{Topic: topic.Topic, Partition: kafka.PartitionID(p.Partition)}
-				c, _ := s.offsets.Get(string(offsetRef{group.Group, tp.Topic, tp.Partition}.key()))
-				if c != nil && c.Evidence.exists() && c.Offset == kafka.Offset(p.Offset) {
+				key := string(offsetRef{group.Group, tp.Topic, tp.Partition}.key())
+				c, _ := s.offsets.Get(key)
+				if c = tails.apply(key, c); c != nil && c.Evidence.exists() && c.Offset == kafka.Offset(p.Offset) {
 					unchecked = append(unchecked, Unchecked{tp, c, p})
 				}
 			}
@@ -143,39 +153,56 @@ type Lowering struct {
 	To   kafka.Offset
 }
 
-// LostTails has the lost tails of flushed partitions that the metadata records. A commit in such a partition usually has no evidence, because only the loss of
-// all its replicas can remove its records.
-type LostTails map[kafka.TopicPartition]loss.Loss
+// LostTails has the recorded losses that may have shortened the log of each flushed partition, in the order of their leader epochs. A commit in such a
+// partition usually has no evidence, because only the loss of all its replicas can remove its records.
+type LostTails map[kafka.TopicPartition][]loss.Loss
 
-// LostTailsChanged is the event that applies Config.LostTails.
+// LostTailsChanged is the event that makes an idle partition notice Config.LostTailsVersion. Any other event has the same effect.
 type LostTailsChanged struct{}
 
 // lostTailsRetryMs is the interval at which offsets in open transactions are examined again.
 const lostTailsRetryMs = 100
 
-func (t *step) scheduleLostTails(afterMs int64) {
-	if len(t.env.Config.LostTails) > 0 {
-		t.out.Timers = append(t.out.Timers, logcore.TimerChange{Timer: logcore.Timer{Kind: lostTailsTimer}, AtMs: max(t.env.NowMs+afterMs, 1)})
-	}
+func (e *Env) lostTailsAfter(ms int64) logcore.TimerChange {
+	return logcore.TimerChange{Timer: logcore.Timer{Kind: lostTailsTimer}, AtMs: max(e.NowMs+ms, 1)}
 }
 
-// evidence returns the evidence that a recorded loss gives an offset which has none and was committed before the partition continued.
-func (all LostTails) evidence(key string, c *Committed) Evidence {
+// apply returns a copy of an offset with the evidence of the first loss that followed its commit. It returns c itself, which may be nil, if that changes
+// nothing. Every use of evidence calls apply, so that no result depends on whether storeLostTails has run.
+func (all LostTails) apply(key string, c *Committed) *Committed {
+	if len(all) == 0 || c == nil || c.ExpireMs != -1 || c.Offset <= 0 {
+		return c
+	}
 	ref := parseOffsetKey(key)
-	l, lost := all[kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}]
-	if !lost || c.Evidence.exists() || c.ExpireMs != -1 || c.Offset <= l.From || c.CommitMs > l.LastMs || !c.TopicID.IsZero() && c.TopicID != l.TopicID {
-		return Evidence{}
+	for _, l := range all[kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}] {
+		if c.Offset <= l.From || c.CommitMs > l.LastMs || c.Evidence.Epoch > l.LeaderEpoch || !c.TopicID.IsZero() && c.TopicID != l.TopicID {
+			continue
+		}
+		if c.Evidence.Suspect && c.Evidence.Offset >= c.Offset {
+			break
+		}
+		suspect := *c
+		suspect.TopicID = l.TopicID
+		suspect.Evidence.Offset = max(c.Offset, c.Evidence.Offset)
+		suspect.Evidence.Suspect = true
+		if !c.Evidence.exists() { // An earlier epoch also shows earlier losses.
+			suspect.Evidence.Epoch = l.LeaderEpoch
+		}
+		return &suspect
 	}
-	return Evidence{Offset: c.Offset, Epoch: l.LeaderEpoch}
+	return c
 }
 
-// applyLostTails stores the evidence with the offsets, because an operator can clear a loss before its groups return. It waits for open transactions, whose
+// storeLostTails stores the evidence with the offsets, because an operator can clear a loss before its groups return. It waits for open transactions, whose
 // offsets a new record would override.
-func (t *step) applyLostTails() {
+func (t *step) storeLostTails() {
 	tails, keys, waits := t.env.Config.LostTails, []string{}, false
+	if len(tails) == 0 {
+		return
+	}
 	for key, c := range t.offsets.Scan {
 		switch {
-		case !tails.evidence(key, c).exists():
+		case tails.apply(key, c) == c:
 		case t.isPending(key):
 			waits = true
 		default:
@@ -183,18 +210,16 @@ func (t *step) applyLostTails() {
 		}
 	}
 	t.pending.Scan(func(key string, c *Committed) bool {
-		waits = waits || tails.evidence(key[producerKeySize:], c).exists()
+		waits = waits || tails.apply(key[producerKeySize:], c) != c
 		return !waits
 	})
 	t.out.Splittable = true
 	for _, key := range keys {
 		old, _ := t.offsets.Get(key)
-		c := *old
-		c.Evidence = tails.evidence(key, old)
-		t.replaceOffset([]byte(key), c)
+		t.replaceOffset([]byte(key), *tails.apply(key, old))
 	}
 	if waits {
-		t.scheduleLostTails(lostTailsRetryMs)
+		t.out.Timers = append(t.out.Timers, t.env.lostTailsAfter(lostTailsRetryMs))
 	}
 }
 
@@ -218,7 +243,7 @@ func (t *step) lowerOffsets(lowerings LowerOffsets) {
 		if old == nil || old.At != l.From.At || t.isPending(string(key)) {
 			continue
 		}
-		lowered := *old // The evidence stays, to recognize a consumer that commits the lost offset again.
+		lowered := *l.From // The evidence stays, to recognize a consumer that commits the lost offset again.
 		lowered.Offset = l.To
 		lowered.LeaderEpoch = kafka.NoEpoch
 		t.replaceOffset(key, lowered)

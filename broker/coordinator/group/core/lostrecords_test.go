@@ -27,7 +27,7 @@ func TestEvidenceOfACommit(t *testing.T) {
 		if old != nil {
 			s.offsets.Set(string(ref.key()), old)
 		}
-		return (&step{State: s}).evidenceFor(ref, string(ref.key()), &c, &committer{member: member, highWatermarks: reported})
+		return (&step{State: s, env: Env{Config: &Defaults}}).evidenceFor(ref, string(ref.key()), &c, &committer{member: member, highWatermarks: reported})
 	}
 	before := evidenceAfter(nil, "a", commitOf(200, none), reportedAt(200, 3))
 	stored, lowered, silent := &Committed{Offset: 200, Evidence: before}, &Committed{Offset: 100, Evidence: before}, reportedAt(kafka.NoOffset, none)
@@ -83,7 +83,7 @@ func TestLoweringNeverOverridesALaterCommit(t *testing.T) {
 		w.step(Request{Token: 1, Body: q, HighWatermarks: reportedAt(300, 3)})
 	}
 	fetch := func(s *State) Unchecked {
-		return s.OffsetFetch(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}}).(*Fetched).Unchecked[0]
+		return s.OffsetFetch(&kmsg.OffsetFetchRequest{Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}}, nil).(*Fetched).Unchecked[0]
 	}
 	for want, meanwhile := range map[kafka.Offset]func(*harness){
 		100: func(*harness) {},
@@ -117,19 +117,52 @@ func TestRecordedLossGivesEvidenceAfterLoadingAndAfterATransaction(t *testing.T)
 	pending.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "events", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 220}}}}
 	w.step(Request{Token: 1, Body: commit})
 	w.step(Request{Token: 1, Body: pending})
-	config.LostTails = LostTails{evidencePartition: {From: 100, LastMs: math.MaxInt64, LeaderEpoch: 4}}
+	config.LostTails = LostTails{evidencePartition: {{From: 100, LastMs: math.MaxInt64, LeaderEpoch: 4}}}
 	env, timer := Env{Config: &config, NowMs: 1}, logcore.Timer{Kind: lostTailsTimer}
-	waits := func(out Effects) bool {
+	waits := func(e logcore.Event) bool {
+		out := (&Core{State: w.replayed()}).Step(logcore.Env{World: &config, NowMs: 1}, 0, e)
 		return len(out.Records) == 0 && slices.ContainsFunc(out.Timers, func(c logcore.TimerChange) bool { return c.Timer == timer })
 	}
-	if s := w.replayed(); !waits(s.Step(env, logcore.Loaded{})) || !waits(s.Step(env, logcore.Fired{Timer: timer})) {
+	if !waits(logcore.Loaded{}) || !waits(logcore.Fired{Timer: timer}) {
 		t.Error("loading or an open transaction does not defer the evidence")
+	}
+	// The losses can change during the last turn of a load, and a full queue can reject LostTailsChanged.
+	if unaware := (Config{}); !slices.Contains(NewCore().Step(logcore.Env{World: &unaware}, 0, logcore.Loaded{}).Timers, (&Env{}).lostTailsAfter(0)) {
+		t.Error("a load without losses does not look for losses again")
+	}
+	if config.LostTailsVersion++; !waits(TopicsRestored{}) {
+		t.Error("another event does not notice the losses")
 	}
 	w.endTransaction(7, true)
 	s := w.replayed()
 	out := s.Step(env, logcore.Fired{Timer: timer})
 	c, _ := s.offsets.Get(string(offsetRef{"g", "events", 0}.key()))
-	if len(out.Records) != 1 || len(out.Timers) != 0 || c.Evidence != (Evidence{Offset: 220, Epoch: 4}) {
+	if len(out.Records) != 1 || len(out.Timers) != 0 || c.Evidence != (Evidence{Offset: 220, Epoch: 4, Suspect: true}) {
 		t.Errorf("got %d records, the timers %v and the offset %+v", len(out.Records), out.Timers, c)
+	}
+}
+
+func TestOffsetGetsTheEvidenceOfTheFirstLossAfterItsCommit(t *testing.T) {
+	key, id := string(offsetRef{"g", "events", 0}.key()), kafka.UUID{1}
+	tails := LostTails{evidencePartition: {
+		{TopicID: id, From: 100, LastMs: 10, LeaderEpoch: 4},
+		{TopicID: id, From: kafka.NoOffset, LastMs: 20, LeaderEpoch: 6},
+	}}
+	for name, c := range map[string]struct {
+		stored Committed
+		want   Evidence
+	}{
+		"before both":          {Committed{Offset: 200, CommitMs: 5}, Evidence{Offset: 200, Epoch: 4, Suspect: true}},
+		"below the first":      {Committed{Offset: 100, CommitMs: 5}, Evidence{Offset: 100, Epoch: 6, Suspect: true}},
+		"between both":         {Committed{Offset: 200, CommitMs: 15}, Evidence{Offset: 200, Epoch: 6, Suspect: true}},
+		"after both":           {Committed{Offset: 200, CommitMs: 25}, Evidence{}},
+		"another topic":        {Committed{Offset: 200, TopicID: kafka.UUID{2}}, Evidence{}},
+		"inherited evidence":   {Committed{Offset: 200, Evidence: Evidence{Offset: 90, Epoch: 3}}, Evidence{Offset: 200, Epoch: 3, Suspect: true}},
+		"seen in a late epoch": {Committed{Offset: 200, Evidence: Evidence{Offset: 200, Epoch: 7}}, Evidence{Offset: 200, Epoch: 7}},
+	} {
+		c.stored.ExpireMs = -1
+		if got := tails.apply(key, &c.stored); got.Evidence != c.want || tails.apply(key, got) != got {
+			t.Errorf("%s: got %+v, want %+v and no further change", name, got.Evidence, c.want)
+		}
 	}
 }

@@ -115,7 +115,7 @@ func (t *step) completeJoin(g *group) {
 // fired handles a timer. A timer that is no longer relevant has no effect.
 func (t *step) fired(timer logcore.Timer) {
 	if timer.Kind == lostTailsTimer {
-		t.applyLostTails()
+		t.storeLostTails()
 		return
 	}
 	if timer.Kind >= firstModernTimer {

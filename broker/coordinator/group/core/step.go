@@ -35,8 +35,9 @@ type Config struct {
 	TotalMembers int
 	// Topics is the view of the cluster's topics that non-classic groups use.
 	Topics *kind.Topics
-	// LostTails has the recorded losses that evidence cannot reveal.
-	LostTails LostTails
+	// LostTails has the recorded losses that evidence cannot reveal. LostTailsVersion counts its changes.
+	LostTails        LostTails
+	LostTailsVersion uint64
 }
 
 // Defaults holds Apache Kafka's default values.
@@ -111,7 +112,7 @@ const (
 	SessionTimer   logcore.TimerKind = iota // resetSession timeout of a member or a pending member ID
 	JoinTimer                               // end of the join phase
 	SyncTimer                               // deadline for SyncGroup requests
-	lostTailsTimer                          // next attempt to apply Config.LostTails
+	lostTailsTimer                          // next attempt to store Config.LostTails
 	expiryTimer                             // used by Core; Timer.Of is the group at which expiration resumes
 )
 
@@ -138,7 +139,7 @@ type step struct {
 }
 
 // Step processes an event and folds the result into the State. The event is a Request, Expire, GroupEvent, TopicsDeleted, TopicsRestored, logcore.Fired,
-// LowerOffsets, LostTailsChanged, logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
+// LowerOffsets, logcore.RolledBack or logcore.Loaded. logcore.Loaded restarts all sessions.
 func (s *State) Step(env Env, e logcore.Event) Effects {
 	if r, ok := e.(Request); ok {
 		return s.stepRequest(env, r)
@@ -152,9 +153,6 @@ func (s *State) Step(env Env, e logcore.Event) Effects {
 		t.rolledBack(e.Requests)
 	case logcore.Loaded:
 		t.loaded()
-		t.scheduleLostTails(0) // Loading must not write records.
-	case LostTailsChanged:
-		t.scheduleLostTails(0)
 	case Expire:
 		t.expire(e)
 	case TopicsDeleted:
@@ -210,7 +208,7 @@ func (t *step) request(r Request) {
 	case *kmsg.DeleteGroupsRequest:
 		t.respond(r.Token, t.deleteGroups(q))
 	case *kmsg.OffsetFetchRequest:
-		t.respond(r.Token, t.OffsetFetch(q))
+		t.respond(r.Token, t.OffsetFetch(q, t.env.Config.LostTails))
 	default:
 		panic(fmt.Sprintf("group: unexpected request type %T", q))
 	}

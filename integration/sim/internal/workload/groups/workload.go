@@ -99,7 +99,7 @@ func (w *Workload) callGroupCoordinator(client *network.Call, id string, to *bro
 		case g == nil:
 			w.Net.Send(to.Node(), network.Client, func() { client.Done(call) })
 		default:
-			r := &groupRequest{Request: group.Request(groupcore.Client{ID: id, Host: "/127.0.0.1"}, randomID(w.rnd), q), body: q, over: over}
+			r := &groupRequest{Request: group.Request(groupcore.Client{ID: id, Host: "/127.0.0.1"}, randomID(w.rnd), nil, q), body: q, over: over}
 			r.From, r.onResponse = r, func(from *groupCoordinator, a kmsg.Response) {
 				arrived := answered(from, a)
 				w.Net.Send(to.Node(), network.Client, func() {
