@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"kvorum/admin"
 	"kvorum/admin/losses"
 	"kvorum/config"
 	"kvorum/protocol/loss"
+	"kvorum/security/login"
 )
 
 func TestAuditEventsThatAreDroppedJustBeforeAShutdownAreRecorded(t *testing.T) {
@@ -19,10 +22,13 @@ func TestAuditEventsThatAreDroppedJustBeforeAShutdownAreRecorded(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*testTimeout)
 	defer cancel()
 	cfg := combined(t, "kvorum.audit.file="+filepath.Join(t.TempDir(), "audit.jsonl"), "authorizer.class.name="+config.StandardAuthorizer,
-		"allow.everyone.if.no.acl.found=true")
+		"allow.everyone.if.no.acl.found=true", "listeners=CLIENTS://127.0.0.1:0,PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0",
+		"listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
+		`listener.name.clients.plain.sasl.jaas.config=PlainLoginModule required user_ops="secret";`)
+	asUser := kgo.SASL(plain.Auth{User: "ops", Pass: "secret"}.AsMechanism())
 	address, stop := run(t, cfg)
-	operator := kadm.NewClient(client(t, address))
-	denial := kadm.NewACLs().Deny("User:ANONYMOUS").DenyHosts().Topics("secret").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll)
+	operator := kadm.NewClient(client(t, address, asUser))
+	denial := kadm.NewACLs().Deny("User:ops").DenyHosts().Topics("secret").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpAll)
 	if created, err := operator.CreateACLs(ctx, denial); err != nil || created[0].Err != nil {
 		t.Fatal(created, err)
 	}
@@ -35,7 +41,13 @@ func TestAuditEventsThatAreDroppedJustBeforeAShutdownAreRecorded(t *testing.T) {
 		t.Fatal(err)
 	}
 	address, _ = run(t, cfg)
-	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{address}, Timeout: testTimeout})
+	security, err := login.FromProperties(map[string]string{
+		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.jaas.config": `PlainLoginModule required username="ops" password="secret";`,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := admin.Connect(ctx, admin.Access{Brokers: []string{address}, Timeout: testTimeout, Security: security})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ func TestStalledFileIsReportedAndDoesNotBlockShutdown(t *testing.T) {
 			t.Errorf("got %v, want a warning", found)
 		}
 		for i := range 2000 {
-			trail.Record(listener.AuditEvent{Kind: listener.AuditLogins, ClientID: strconv.Itoa(i)})
+			trail.Record(listener.AuditEvent{Kind: listener.AuditLogins, Outcome: "ok", ClientID: strconv.Itoa(i)})
 		}
 		if found := (Trails{trail}).Problems(1); len(found) != 1 || !found[0].Fails() {
 			t.Errorf("after events were lost: got %v, want a failure", found)

@@ -11,6 +11,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,6 +22,7 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
+	"kvorum/protocol"
 )
 
 // interval is how often events are written. Identical events within one interval are aggregated.
@@ -40,6 +42,9 @@ type eventClass struct {
 
 	events map[listener.AuditEvent]*occurrences
 	shares fair.Ledger[listener.AuditEvent]
+	// summaries counts the events of unauthenticated clients that got no token. It has maxAddressSummaries entries with an address, and a few without one
+	// for each listener.
+	summaries map[listener.AuditEvent]*occurrences
 }
 
 // occurrences records how often and when an event occurred.
@@ -48,13 +53,20 @@ type occurrences struct {
 	first, last time.Time
 }
 
-// These are the event classes. A line is about 600 bytes, so a flood from unauthenticated clients takes five hours to fill ten files of 100 MiB.
+// These are the event classes. A line is about 600 bytes, so a flood from unauthenticated clients takes four hours to fill ten files of 100 MiB.
 const (
-	refused = iota // denied requests, rejected changes and failed authentications, which any client can cause
-	changes        // cluster changes, which the controller mutation quota limits
+	unauthenticated = iota // failed authentications, and the denied requests and rejected changes of anonymous clients
+	refused                // denied requests and rejected changes, which any principal can cause
+	changes                // cluster changes, which the controller mutation quota limits
 	other
 	classes
 )
+
+// maxAddressSummaries limits the summaries of one interval that name a client address.
+const maxAddressSummaries = 10
+
+// summaryDetail marks a line that counts different events.
+const summaryDetail = "summary of unauthenticated events beyond the rate limit"
 
 // Put appends complete lines to a destination and returns the lines that it has not written. If err is nil, those lines only need to be retried
 // later.
@@ -113,11 +125,15 @@ func newTrail(cfg *config.Audit, node kafka.NodeID, put Put, by *metrics, log *s
 	t := &Trail{
 		cfg: *cfg, put: put, metrics: by, format: newFormat(node),
 		log: log.With("component", "audit"), stop: make(chan struct{}), ended: make(chan struct{}),
-		classes: [classes]eventClass{refused: {burst: 1000, refill: 100}, changes: {burst: 10_000, refill: 5000}, other: {burst: 1000, refill: 1000}},
+		classes: [classes]eventClass{
+			unauthenticated: {burst: 1000, refill: 100}, refused: {burst: 1000, refill: 100},
+			changes: {burst: 10_000, refill: 5000}, other: {burst: 1000, refill: 1000},
+		},
 	}
 	for i := range t.classes {
 		t.classes[i].tokens = t.classes[i].burst
 		t.classes[i].events = map[listener.AuditEvent]*occurrences{}
+		t.classes[i].summaries = map[listener.AuditEvent]*occurrences{}
 	}
 	go t.run()
 	return t
@@ -172,19 +188,49 @@ func (t *Trail) Record(e listener.AuditEvent) {
 		known.last = now
 		return
 	}
-	dropped := &t.flood
-	if t.failure.Load() != nil {
-		dropped = &t.lost
-	}
 	evict := func(victim listener.AuditEvent) {
-		dropped.Add(uint64(l.events[victim].count))
+		t.overflow(&victim, l.events[victim])
 		delete(l.events, victim)
 	}
-	if !l.shares.Admit(e, ownerOf(&e), 1, l.tokens, evict) {
-		dropped.Add(1)
+	at := &occurrences{count: 1, first: now, last: now}
+	if l.shares.Admit(e, ownerOf(&e), 1, l.tokens, evict) {
+		l.events[e] = at
+	} else {
+		t.overflow(&e, at)
+	}
+}
+
+// overflow handles an event that gets no line of its own. A dropped event is a loss that fails health, which a client without credentials must not be able
+// to cause. t.mu must be held.
+func (t *Trail) overflow(e *listener.AuditEvent, at *occurrences) {
+	switch {
+	case classOf(e) == unauthenticated:
+		t.classes[unauthenticated].summarize(e, at)
+	case t.failure.Load() != nil:
+		t.lost.Add(uint64(at.count))
+	default:
+		t.flood.Add(uint64(at.count))
+	}
+}
+
+// summarize counts an event in a summary, which omits everything that the client chooses.
+func (l *eventClass) summarize(e *listener.AuditEvent, at *occurrences) {
+	key := listener.AuditEvent{Kind: e.Kind, Outcome: e.Outcome, Requester: listener.Requester{Client: e.Client, Listener: e.Listener}, Detail: summaryDetail}
+	if l.summaries[key] == nil && len(l.summaries) >= maxAddressSummaries {
+		key.Client = netip.Addr{}
+	}
+	sum := l.summaries[key]
+	if sum == nil {
+		l.summaries[key] = at
 		return
 	}
-	l.events[e] = &occurrences{count: 1, first: now, last: now}
+	sum.count += at.count
+	if at.first.Before(sum.first) {
+		sum.first = at.first
+	}
+	if at.last.After(sum.last) {
+		sum.last = at.last
+	}
 }
 
 // ownerOf returns the party that is charged for an event. A failed authentication is charged to its address, because the client chooses the name.
@@ -199,10 +245,12 @@ func classOf(e *listener.AuditEvent) int {
 	switch {
 	case e.Kind == listener.AuditChanges && !e.NoEffect:
 		return changes
-	case e.Refused() || e.Kind == listener.AuditChanges:
-		return refused
+	case !e.Refused() && e.Kind != listener.AuditChanges:
+		return other
+	case e.Kind == listener.AuditLogins || e.Principal.Name == "" || e.Principal == protocol.Anonymous:
+		return unauthenticated
 	}
-	return other
+	return refused
 }
 
 // excludes reports whether the configuration omits an allowed event. It also removes excluded topics from the event. Events without topics are
@@ -282,6 +330,10 @@ func (t *Trail) collect() (lines []byte) {
 		for e, at := range l.events {
 			all = append(all, event{e, at})
 		}
+		for e, at := range l.summaries {
+			all = append(all, event{e, at})
+		}
+		clear(l.summaries)
 		l.tokens = min(l.burst, l.tokens-len(l.events)+l.refill)
 		clear(l.events)
 		l.shares = fair.Ledger[listener.AuditEvent]{}

@@ -120,11 +120,44 @@ func TestAFloodDoesNotHideOtherPrincipals(t *testing.T) {
 			}
 			trail.Close()
 			content, err := os.ReadFile(cfg.File)
-			if found := bytes.Contains(content, []byte("alice")); !found || trail.written.Load() != 2000 || trail.flood.Load() != 4000 {
+			dropped := map[string]uint64{"client IDs": 4000}[name] // Failed authentications are summarized instead.
+			if found := bytes.Contains(content, []byte("alice")); !found || trail.written.Load() != 6000-dropped || trail.flood.Load() != dropped {
 				t.Errorf("%s: found alice: %v, %d events written, %d dropped, error %v", name, found, trail.written.Load(), trail.flood.Load(), err)
 			}
 		})
 	}
+}
+
+func TestUnauthenticatedFloodLosesNoEvent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := settings(t)
+		trail := Open(cfg, 7, slog.New(slog.DiscardHandler))
+		const flood = 30_000
+		for i := range flood {
+			e := denied(protocol.Anonymous.Name)
+			switch e.ClientID = fmt.Sprint(i); i % 3 {
+			case 1:
+				e.Kind, e.Outcome, e.Principal.Name, e.Operation = listener.AuditLogins, "failed", e.ClientID, e.ClientID
+			case 2:
+				e.Kind, e.Outcome, e.NoEffect = listener.AuditChanges, "failed", true
+			}
+			if i >= flood/2 { // These addresses evict the events of the first one.
+				e.Client = netip.AddrFrom4([4]byte{10, 1, byte(i >> 8), byte(i)})
+			}
+			trail.Record(e)
+		}
+		trail.Record(denied("alice"))
+		trail.Close()
+		all, total, ofFirst := lines(t, cfg.File), 0.0, 0.0
+		for _, e := range all {
+			if total += e["count"].(float64); e["src_endpoint"].(map[string]any)["ip"] == "10.0.0.1" {
+				ofFirst += e["count"].(float64)
+			}
+		}
+		if dropped := (Trails{trail}).Dropped(); dropped > 0 || total != flood+1 || ofFirst != flood/2+1 || len(all) > 1020 {
+			t.Errorf("%d lines count %v events, %v of them from the first address, and %d are dropped", len(all), total, ofFirst, dropped)
+		}
+	})
 }
 
 // TestFullDisk checks that a full disk does not block requests, that the failure is logged, and that buffered events are written once there is space
