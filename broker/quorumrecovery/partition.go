@@ -21,7 +21,7 @@ const (
 	// that replica lacks records.
 	Offline
 	// Deferred means that the partition starts without a leader. The new active controller compares the logs of the remaining replicas once all of them
-	// are running, and elects the best one. It does not wait for Brokers.GivenUp.
+	// are running, and elects the best one, unless an in-sync or eligible replica returns. It does not wait for Brokers.GivenUp.
 	Deferred
 )
 
@@ -68,7 +68,7 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 	r *record.PartitionRecord, outcome Outcome, inDoubt bool) {
 	if !b.Affects(old.Replicas) {
 		if old.Leader == kafka.NoLeader {
-			return old, Offline, false
+			return old, Deferred, false
 		}
 		return old, Kept, false
 	}
@@ -102,6 +102,8 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		}
 		// Another replica may have become the leader after this one stopped.
 		return &next, Kept, inDoubt && b.Stopped[old.Leader] || ahead && silent && len(left) > 1
+	case old.Leader == kafka.NoLeader && !ahead && len(inSync) > 0:
+		return &next, Deferred, false
 	case old.Leader == kafka.NoLeader && !ahead:
 		return &next, Offline, false
 	case len(inSync) == 0:

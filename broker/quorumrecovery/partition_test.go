@@ -51,6 +51,8 @@ func TestPartition(t *testing.T) {
 		{"a replica does not report its log", 1, ids{1, 2, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 2, ids{2, 3}, true},
 		{"an out-of-sync replica does not report its log", 1, ids{1, 3}, ids{1}, nil, 2, ends{3: at(epoch, 100)}, Moved, true, 3, ids{3}, true},
 		{"all are gone", 1, ids{1, 2}, ids{1, 2, 3}, nil, 2, nil, Offline, true, kafka.NoLeader, ids{}, true},
+		{"all have stopped", kafka.NoLeader, ids{1}, nil, nil, 1, nil, Deferred, false, kafka.NoLeader, ids{1}, false},
+		{"the last leader has stopped, and a follower is gone", kafka.NoLeader, ids{1}, ids{3}, nil, 1, nil, Deferred, false, kafka.NoLeader, ids{1}, true},
 		{"no previous leader", kafka.NoLeader, ids{1}, ids{1}, nil, 1, nil, Offline, false, kafka.NoLeader, ids{1}, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -236,7 +236,7 @@ func (r *recoverer) carry(old *image.Image) *image.Image {
 	partition := func(p *record.PartitionRecord) *record.PartitionRecord {
 		topic := old.Topic(p.TopicID).Name
 		next, verdict, inDoubt := brokers.Partition(p, minISROf(old, topic), r.ends(kafka.TopicPartition{Topic: topic, Partition: p.PartitionID}))
-		doubt = doubt || inDoubt || verdict == quorumrecovery.Offline
+		doubt = doubt || inDoubt || next.Leader == kafka.NoLeader
 		if verdict == quorumrecovery.Moved {
 			r.w.Event("partition moved by a recovery")
 		}

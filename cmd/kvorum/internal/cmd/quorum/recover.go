@@ -289,7 +289,7 @@ func recoveryRows(p *metadata.RecoveryPlan) [][]string {
 	}
 	if len(p.Offline) > 0 {
 		rows = append(rows, []string{"no leader", someOf(p.Offline) +
-			": offline until the lost replicas return or you run `kvorum partitions elect --unclean --topics TOPIC`"})
+			": offline until you start the brokers that are not responding; only if their disks are lost, run `kvorum partitions elect --unclean --topics TOPIC`"})
 	}
 	for _, dir := range p.Written {
 		rows = append(rows, []string{"written", dir})
