@@ -60,6 +60,9 @@ func Replay(dir string, o wal.ReplayOptions) (_ *Replayed, err error) {
 
 // lockLogDir locks the log directory of a stopped broker.
 func lockLogDir(dir string) (io.Closer, error) {
+	if info, err := vfs.Default.Stat(dir); err == nil && !info.IsDir() {
+		return nil, fmt.Errorf("%s is a file, not a log directory; specify one of the broker's log.dirs", dir)
+	}
 	switch _, err := nodedir.ReadMeta(dir); {
 	case errors.Is(err, nodedir.ErrNotFormatted): // This error advises formatting the directory, which is dangerous after a typo.
 		return nil, fmt.Errorf("%s is not a log directory, because it has no %s; specify one of the broker's log.dirs", dir, nodedir.MetaFile)

@@ -30,6 +30,10 @@ func forgetHistoryCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if r.MetadataLog != "" {
+				output.Fprintf(cmd.ErrOrStderr(), "Warning: %s keeps its own history. A broker-only node rejects controllers with another history until you "+
+					"move that directory out of the log directory. Keep it, because it may be the last copy of the metadata.\n", r.MetadataLog)
+			}
 			result := "forgotten"
 			switch {
 			case r.History == "":
