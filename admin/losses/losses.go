@@ -5,7 +5,6 @@ package losses
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,7 +13,6 @@ import (
 	"kvorum/admin/cluster"
 	"kvorum/admin/connection"
 	"kvorum/admin/internal/conn"
-	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/clock"
 	"kvorum/protocol"
 	"kvorum/protocol/loss"
@@ -83,20 +81,18 @@ func listReplicated(ctx context.Context, c *conn.Cluster, brokers []cluster.Brok
 
 // listOfBroker returns the losses that a broker lists itself. serves is false for Apache Kafka and earlier releases, which keep none.
 func listOfBroker(ctx context.Context, c *conn.Cluster, b *cluster.BrokerInfo, template Entry, first loss.Query) (all []Entry, serves bool, err error) {
-	if serves, err = c.Access.ServesOwn(ctx, b.Address(), conn.ResponseTimeout, protocol.KeyDescribeLosses); serves {
-		all, err = pages(template, first, func(q loss.Query, page *loss.Page) error {
-			document, err := queryBroker(ctx, c, b.Address(), protocol.KeyDescribeLosses, "", q)
-			if err != nil {
-				return err
-			}
-			return jsondoc.Decode(document, page)
-		})
+	api := conn.BrokerAPI{Key: protocol.KeyDescribeLosses, Unsupported: errKeepsNoLosses}
+	all, err = pages(template, first, func(q loss.Query, page *loss.Page) error { return api.Query(ctx, c.Access, b.Address(), q, page) })
+	switch {
+	case errors.Is(err, errKeepsNoLosses):
+		return nil, false, nil
+	case err != nil:
+		return nil, true, fmt.Errorf("broker %d did not list its losses: %w", b.ID, err)
 	}
-	if err != nil {
-		return nil, serves, fmt.Errorf("broker %d did not list its losses: %w", b.ID, err)
-	}
-	return all, serves, nil
+	return all, true, nil
 }
+
+var errKeepsNoLosses = errors.New("the broker runs Apache Kafka or an earlier release of kvorum")
 
 // pages reads all pages of one node. Each entry is a copy of template.
 func pages(template Entry, q loss.Query, query func(loss.Query, *loss.Page) error) (all []Entry, _ error) {
@@ -119,19 +115,6 @@ func pages(template Entry, q loss.Query, query func(loss.Query, *loss.Page) erro
 			return all, nil
 		}
 	}
-}
-
-func queryBroker(ctx context.Context, c *conn.Cluster, address string, key protocol.Key, subject string, request any) ([]byte, error) {
-	document, err := json.Marshal(request)
-	if err != nil {
-		return nil, err
-	}
-	body, err := c.Access.QueryNode(ctx, "broker", address, protocol.NewDocumentRequest(key, subject, document))
-	if err != nil {
-		return nil, err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	return resp.Document, conn.DocumentError(resp)
 }
 
 // acceptPollInterval is the interval at which Accept checks for the elections.
@@ -183,13 +166,14 @@ func alter(ctx context.Context, c *conn.Cluster, action string, entries []Entry)
 		byAddress[e.address] = append(byAddress[e.address], e.Loss)
 	}
 	client := conn.ControllerClient{Cluster: c, Key: protocol.KeyAlterLosses}
+	broker := conn.BrokerAPI{Key: protocol.KeyAlterLosses, Subject: action, Unsupported: errKeepsNoLosses}
 	for address, all := range byAddress {
 		for batch := range slices.Chunk(all, loss.MaxPerRequest) {
 			var err error
 			if address == "" {
 				err = client.Query(ctx, action, loss.Change{Losses: batch}, nil)
 			} else {
-				_, err = queryBroker(ctx, c, address, protocol.KeyAlterLosses, action, loss.Change{Kept: true, Losses: batch})
+				err = broker.Query(ctx, c.Access, address, loss.Change{Kept: true, Losses: batch}, new(struct{}))
 			}
 			if err != nil {
 				return fmt.Errorf("%s losses: %w", action, err)
