@@ -3,15 +3,17 @@
 package durability
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
+	"kvorum/broker/storage/sidecar"
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/disk"
 	"kvorum/internal/vfs/powerloss"
@@ -60,7 +62,14 @@ func TestRecordsSurviveAPowerLossOfAllAndTheLossOfOneMachine(t *testing.T) {
 	}
 	o.Start(o.ctx)
 	o.produce(cluster.Topic, 1000)
-	time.Sleep(1500 * time.Millisecond) // The brokers fsync their journals, and can then tell whether a log was replaced.
+	for i, n := range o.Nodes {
+		o.Eventually("the broker has fsynced its journal, and can tell whether a log was replaced", func(context.Context) error {
+			if synced, err := powerloss.Synced(journals[i], filepath.Join(n.DataDir(), sidecar.Journal.Name)); !synced {
+				return cmp.Or(err, fmt.Errorf("the journal of %s has edits that are not fsynced", n))
+			}
+			return nil
+		})
+	}
 	o.produce(cluster.Topic, 1000)
 	cluster.Kill(o.Nodes...)
 	for i, n := range o.Nodes[:2] {
