@@ -22,7 +22,7 @@ type incarnations struct{ broker *Broker }
 func (i incarnations) Lost(p kafka.TopicPartition, found storage.Loss) {
 	b := i.broker
 	switch {
-	case b.renewIncarnation(p.Topic, found.Running):
+	case b.renewIncarnation(p.Topic, found.Running || found.Restored && !b.replicas.RegistersAfterHosting(p)):
 		b.logger.Error("a replica may have lost records; registering again as after an unclean shutdown", "partition", p, "reason", found.Reason)
 	case !found.Suspected:
 		b.logger.Warn("a replica has lost records", "partition", p, "reason", found.Reason)

@@ -128,6 +128,13 @@ func (p *Partition) missing(loss *storage.Loss) {
 	}
 }
 
+// RegistersAfterHosting reports whether the registration of the current incarnation follows the assignment of a replica in the metadata log, or is going
+// to. A broker epoch is the offset of its registration.
+func (ps *Partitions) RegistersAfterHosting(tp kafka.TopicPartition) bool {
+	p, im := ps.known(tp), ps.image.Load()
+	return p != nil && (!ps.incarnations.Registered(im) || kafka.Offset(im.Broker(ps.self).Epoch) > p.hostedAt)
+}
+
 // Vanished takes a replica offline whose directory was removed while the broker was running (logdirs.Events.Vanished).
 func (ps *Partitions) Vanished(tp kafka.TopicPartition) {
 	if p := ps.getOpen(tp); p != nil {

@@ -19,6 +19,8 @@ type Partition struct {
 	owner   *Partitions
 	tier    Tier // nil if Config.Tier is
 	rebuild *rebuild.Replica
+	// hostedAt is the offset of the metadata image that assigned the replica to this process.
+	hostedAt kafka.Offset
 	// log is nil if the log could not be opened. It is replaced when storage reopens the log.
 	log atomic.Pointer[storage.Log]
 

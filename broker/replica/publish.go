@@ -243,7 +243,7 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 	tp, c := a.name(), &pendingState{a, im, set}
 	p := ps.known(tp)
 	if p == nil {
-		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
+		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, hostedAt: im.At().Offset, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
 		p.rebuild = ps.rebuilder.Attach(rebuildable{p})
 		if ps.newTier != nil {
 			p.tier = ps.newTier(p)

@@ -14,8 +14,8 @@ type Loss struct {
 	Reason string
 	// Suspected is true if another program changed the files, and it is unknown whether records are missing.
 	Suspected bool
-	// Running is true if the replica may have joined the ISR since the broker registered: this process has served it, or has restored its topic.
-	Running bool
+	// Running is true if this process has served the replica, and Restored is true if it has restored its topic. Either can have put it in the ISR.
+	Running, Restored bool
 	// Tail is what the checkpoints show about the lost end of the log of the topic with the ID Topic. It is nil if the files were only replaced, or if the
 	// log is known to have been empty. The log's owner sets both, because it has the checkpoints.
 	Tail  *loss.Tail

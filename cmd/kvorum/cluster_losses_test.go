@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -294,4 +296,43 @@ func TestBrokerReportsALostTailIfTheControllerComparesNoLogs(t *testing.T) {
 	c.produce("orders", 10)
 	c.restart("orders-0")
 	c.await("orders-0 lost-tail 0 to at least 9")
+}
+
+// renewals counts the log messages about a new incarnation.
+type renewals struct{ atomic.Int32 }
+
+func (r *renewals) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "registering again as after an unclean shutdown") {
+		r.Add(1)
+	}
+	return len(line), nil
+}
+
+// The second restore needs a new incarnation too, although the broker has already registered as after an unclean shutdown.
+func TestRestoringShortLogsRenewsTheIncarnationOnce(t *testing.T) {
+	t.Parallel()
+	var renewed renewals
+	c := startLossCluster(t, kvorumtest.Logger(slog.New(slog.NewTextHandler(&renewed, nil))), kvorumtest.Property("kvorum.topic.restore.window.ms", "3600000"))
+	var lost []string
+	for i, topic := range []string{"first", "second"} {
+		const partitions = 8
+		done(t, "topic", "create", topic, "--partitions", fmt.Sprint(partitions), "-b", c.Bootstrap)
+		for p := range partitions {
+			if r := kvorumReads(t, "record\n", "topic", "produce", topic, "-p", fmt.Sprint(p), "-b", c.Bootstrap); r.code != exit.OK {
+				t.Fatalf("produce: %+v", r)
+			}
+			lost = append(lost, fmt.Sprintf("%s-%d unaccepted-tail 0 to at least 0", topic, p))
+		}
+		done(t, "topic", "delete", topic, "--yes", "-b", c.Bootstrap)
+		segments, _ := filepath.Glob(filepath.Join(c.dir, topic+"-*-delete", "*.log"))
+		for _, path := range segments {
+			if err := os.Truncate(path, 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		kvorum(t, "topic", "restore", topic, "-b", c.Bootstrap) // The partitions stay offline, so the command may fail.
+		if c.await(lost...); renewed.Load() != int32(i+1) {
+			t.Fatalf("%d restores have caused %d new incarnations", i+1, renewed.Load())
+		}
+	}
 }

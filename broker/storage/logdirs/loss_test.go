@@ -124,7 +124,7 @@ func TestLossOfARestoredLogNeedsANewRegistration(t *testing.T) {
 	_, err := w.Restore(watchedPartition, topic)
 	w.must(err)
 	w.truncateBy(30, 1)
-	if w.log(); len(w.losses) != 1 || !w.losses[0].Running {
+	if w.log(); len(w.losses) != 1 || !w.losses[0].Restored {
 		t.Errorf("got the losses %+v, want one of a replica that may be in the ISR", w.losses)
 	}
 }

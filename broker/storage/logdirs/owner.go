@@ -67,7 +67,7 @@ func (o *logOwner) Lost(loss storage.Loss) {
 	if e := o.entry; !loss.Suspected || e.lostWithWAL() {
 		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery)
 	}
-	loss.Running = o.entry.restored
+	loss.Restored = o.entry.restored
 	if o.inventoried {
 		o.dirs.o.Lost(o.entry.partition, loss)
 	}
