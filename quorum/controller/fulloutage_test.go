@@ -25,6 +25,8 @@ type fullOutage struct {
 	apache  []kafka.BrokerID
 	key     PartitionKey
 	records map[kafka.BrokerID]kafka.Offset
+	// highWatermarks is nil unless a test needs them.
+	highWatermarks map[kafka.BrokerID]kafka.Offset
 }
 
 // withAndWithoutELR holds a metadata.version without the ELR feature, as after a migration from ZooKeeper, and one with it.
@@ -99,7 +101,9 @@ func (s *fullOutage) withReports() Input {
 	in.Logs = LogEnds{s.key: {}}
 	for id := range ReplicasToQuery(in, []PartitionKey{s.key}) {
 		if !slices.Contains(s.apache, id) {
-			in.Logs[s.key][id] = s.end(id, 0, s.records[id])
+			end := s.end(id, 0, s.records[id])
+			end.HighWatermark = s.highWatermarks[id]
+			in.Logs[s.key][id] = end
 		}
 	}
 	return in

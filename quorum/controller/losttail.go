@@ -25,7 +25,7 @@ type shortfall struct {
 	lostTail bool
 	// onlyUnflushed is true if the topic has opted out of flushing, and the log has every record that was flushed.
 	onlyUnflushed bool
-	// givesUp is true if a replica that may have more records has not reported.
+	// givesUp is true if a replica that may have more committed records has not reported.
 	givesUp bool
 }
 
@@ -40,6 +40,7 @@ func (r logReports) shortfall(img *image.Image, part *image.Partition, leader ka
 	if !s.compared {
 		return s
 	}
+	s.givesUp = s.givesUp && !r.containsEligible(part, leader)
 	s.from, s.gap = r.logs[leader].Last.Offset, r.logs[leader].Gap
 	inSync := slices.Concat(part.ISR, part.ELR, part.LastKnownELR)
 	if len(inSync) == 0 {
@@ -70,6 +71,20 @@ func (r logReports) shortfall(img *image.Image, part *image.Partition, leader ka
 	s.lostTail = anyLost && (!complete || s.from < s.to)
 	s.onlyUnflushed = flushedIntact && s.from >= flushed
 	return s
+}
+
+// containsEligible reports whether a leader's log contains the whole log of an intact member of the ELR, and therefore every committed record. A witness
+// wins such a comparison if it has uncommitted records, as a former leader often does. A high watermark beyond the member's log proves that the member is not
+// intact.
+func (r logReports) containsEligible(part *image.Partition, leader kafka.BrokerID) bool {
+	var committed kafka.Offset
+	for _, id := range r.reported {
+		committed = max(committed, r.logs[id].HighWatermark)
+	}
+	return slices.ContainsFunc(r.reported, func(id kafka.BrokerID) bool {
+		e := r.logs[id]
+		return slices.Contains(part.ELR, id) && e.Lost == nil && e.Gap == nil && e.Last.Offset >= committed && r.logs[leader].contains(e.prefix(e.Last.Offset))
+	})
 }
 
 // loss returns a loss of the partition's records.

@@ -59,6 +59,18 @@ func TestAfterAPowerLossAnEligibleReplicaNeedsOneWitness(t *testing.T) {
 	}
 }
 
+func TestWitnessWithUncommittedRecordsLosesNothing(t *testing.T) {
+	for highWatermark, want := range map[kafka.Offset]string{60: "", 65: "a-0 unclean-election 70 and later"} { // With 65, the disk of broker 3 has lost records.
+		s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+		s.records[1] = 70
+		s.highWatermarks = map[kafka.BrokerID]kafka.Offset{1: highWatermark}
+		s.bootFlushed(3, protocol.FlushedLogs{Rebooted: true})
+		s.bootFlushed(1, protocol.FlushedLogs{Rebooted: true})
+		s.wantLeader(1)
+		s.wantLosses(want)
+	}
+}
+
 func TestAfterAPowerLossWitnessesAloneElectNoLeader(t *testing.T) {
 	s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
 	s.bootFlushed(1, protocol.FlushedLogs{Rebooted: true})
