@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"sync"
 	"syscall"
 	"time"
 
+	"kvorum/internal/resolver"
 	"kvorum/listener"
 	"kvorum/quorum/core"
 	"kvorum/security/link"
@@ -23,11 +23,12 @@ const dialTimeout = time.Second
 type dialer struct {
 	workQueue[core.Dial]
 	report  func(context.Context, core.Dialed)
+	names   *resolver.Resolver
 	timeout time.Duration
 }
 
 func newDialer(report func(context.Context, core.Dialed)) *dialer {
-	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, timeout: dialTimeout}
+	return &dialer{workQueue: newWorkQueue[core.Dial](), report: report, names: resolver.System, timeout: dialTimeout}
 }
 
 // run executes dials until ctx is done, and then waits for the dials in progress.
@@ -50,14 +51,16 @@ func (d *dialer) dial(ctx context.Context, dial core.Dial) core.Dialed {
 
 // dialAddress connects to one address. A host name that resolves to several IP addresses counts as refused only if the first address refuses. The
 // core dials host names only to learn which IP address accepts connections, and remembers that address for one broker incarnation. An address
-// from package resolver could be older than the incarnation, and its refusal would then be a false proof of a crash.
+// that package resolver remembers could be older than the incarnation, and its refusal would then be a false proof of a crash.
 func (d *dialer) dialAddress(ctx context.Context, address string, livenessTimeout time.Duration) core.DialAnswer {
-	conn, err := (&net.Dialer{Timeout: cmp.Or(livenessTimeout, d.timeout)}).DialContext(ctx, "tcp", address)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(livenessTimeout, d.timeout))
+	defer cancel()
+	conn, err := d.names.DialResolved(ctx, address)
 	if err != nil {
 		return core.DialAnswer{Refused: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	defer conn.Close()
-	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: livenessTimeout > 0 && link.Responds(conn.(*net.TCPConn), livenessTimeout)}
+	return core.DialAnswer{Reached: conn.RemoteAddr().String(), Responded: livenessTimeout > 0 && link.Responds(conn.(link.HalfCloser), livenessTimeout)}
 }
 
 // ConnectionClosed must be called, with the reason, for every connection that closes on the controller's listeners (listener.Events.Secured).

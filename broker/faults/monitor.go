@@ -221,7 +221,7 @@ func (m *Monitor) probe(ctx context.Context, peer *image.Broker) {
 			return
 		}
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		if link.Responds(conn.(*net.TCPConn), probeTimeout) {
+		if link.Responds(conn.(link.HalfCloser), probeTimeout) {
 			m.RecordResponse(peer.ID)
 			return
 		}

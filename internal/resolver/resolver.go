@@ -34,6 +34,8 @@ var System = New(net.DefaultResolver)
 // Resolver dials host names and remembers their addresses. It is safe for concurrent use.
 type Resolver struct {
 	dns *net.Resolver
+	// simulated replaces DNS and TCP, unless it is nil.
+	simulated func(context.Context, net.Dialer, string) (net.Conn, error)
 
 	mu    sync.Mutex // never held during I/O
 	names map[string]*name
@@ -66,6 +68,19 @@ type Status struct {
 // New returns a resolver that sends its lookups to dns.
 func New(dns *net.Resolver) *Resolver { return &Resolver{dns: dns, names: map[string]*name{}} }
 
+// Simulated returns a resolver that opens every connection with dial, for a test that runs nodes on an in-memory network.
+func Simulated(dial func(ctx context.Context, d net.Dialer, address string) (net.Conn, error)) *Resolver {
+	return &Resolver{simulated: dial, names: map[string]*name{}}
+}
+
+// dialDirectly connects without a remembered address.
+func (r *Resolver) dialDirectly(ctx context.Context, d net.Dialer, address string) (net.Conn, error) {
+	if r.simulated != nil {
+		return r.simulated(ctx, d, address)
+	}
+	return d.DialContext(ctx, "tcp", address)
+}
+
 // IsName reports whether a host needs a lookup.
 func IsName(host string) bool {
 	_, err := netip.ParseAddr(host)
@@ -75,8 +90,8 @@ func IsName(host string) bool {
 // Dial opens a TCP connection to host:port with the options of d. remembered is true if the lookup failed or hung, and Dial used the remembered address.
 func (r *Resolver) Dial(ctx context.Context, d net.Dialer, address string) (conn net.Conn, remembered bool, err error) {
 	host, port, _ := net.SplitHostPort(address) // DialContext reports a malformed address
-	if !IsName(host) {
-		conn, err = d.DialContext(ctx, "tcp", address)
+	if !IsName(host) || r.simulated != nil {
+		conn, err = r.dialDirectly(ctx, d, address)
 		return conn, false, err
 	}
 	last, recheck := r.fallback(host)
@@ -124,7 +139,7 @@ func (r *Resolver) record(host string, addresses []netip.Addr) bool {
 
 // DialResolved is like Dial, but waits for the lookup and never uses a remembered address. It is for peers whose identity cannot be verified.
 func (r *Resolver) DialResolved(ctx context.Context, address string) (net.Conn, error) {
-	return (&net.Dialer{Resolver: r.dns}).DialContext(ctx, "tcp", address)
+	return r.dialDirectly(ctx, net.Dialer{Resolver: r.dns}, address)
 }
 
 // dialName leaves the lookup and the choice among several addresses to d. It returns the address that accepted the connection, or else the addresses
