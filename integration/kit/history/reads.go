@@ -81,10 +81,29 @@ func (p *Partition) CheckStart(start Offset, now time.Time) error {
 	if start < p.deleted {
 		return &StartError{Revived, fmt.Sprintf("the log starts at offset %d, although the records before %d were deleted", start, p.deleted)}
 	}
+	if w := p.firstRequired(0, start, now); w != nil {
+		return &StartError{Lost, fmt.Sprintf("the log starts at offset %d, but nothing allows the deletion of %v", start, w)}
+	}
+	return nil
+}
+
+// CheckGap returns an error if a replica must have a committed record from one offset up to another, which is exclusive. It reports no violation, because a
+// replica may need time to repair a gap.
+func (p *Partition) CheckGap(from, to Offset, now time.Time) error {
+	p.model.mu.Lock()
+	defer p.model.mu.Unlock()
+	if w := p.firstRequired(from, to, now); w != nil {
+		return fmt.Errorf("%s lacks %v", p, w)
+	}
+	return nil
+}
+
+// firstRequired returns the first committed record in a range that nothing allows the cluster to remove, or nil.
+func (p *Partition) firstRequired(from, to Offset, now time.Time) *write {
 	p.topic.expire(now)
-	for at := p.deletable; at < min(start, p.end); at++ {
+	for at := max(from, p.deletable); at < min(to, p.end); at++ {
 		if w := p.byOffset[at]; w != nil && w.outcome() == committed && !p.expired(w) && !p.compactable(w, now) {
-			return &StartError{Lost, fmt.Sprintf("the log starts at offset %d, but nothing allows the deletion of %v", start, w)}
+			return w
 		}
 	}
 	return nil
