@@ -21,9 +21,10 @@ import (
 // TestDroppedAuditEventsFailHealthUntilCleared floods a broker with a user's rejected changes, which the active controller audits too.
 func TestDroppedAuditEventsFailHealthUntilCleared(t *testing.T) {
 	t.Parallel()
+	binary := cluster.Binary(t) // The build must not use up the timeout.
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	d := cluster.FormatSixProcesses(ctx, t, cluster.Binary(t))
+	d := cluster.FormatSixProcesses(ctx, t, binary)
 	for _, n := range d.Nodes {
 		n.AddProperties(t, map[string]string{"kvorum.audit.file": filepath.Join(n.Dir, "audit.jsonl")})
 	}

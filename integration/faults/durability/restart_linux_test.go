@@ -3,13 +3,14 @@
 package durability
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -25,6 +26,28 @@ var inOwnMountNamespace = []string{"unshare", "--mount"}
 func (o *operator) produce(topic string, records int) {
 	o.t.Helper()
 	o.Must(o.ctx, fmt.Sprintf(`seq %d | kvorum topic produce %s -f '%%k\n'`, records, topic))
+}
+
+// inventoryIsDurable returns an error unless a node has fsynced the journal's entries for its logs (docs/internals/formats/manifest.md).
+func inventoryIsDurable(n *cluster.Node) error {
+	text, err := os.ReadFile(filepath.Join(n.DataDir(), sidecar.Journal.Name))
+	if err != nil {
+		return err
+	}
+	var durable, written uint64
+	for line := range strings.Lines(string(text)) {
+		switch fields := strings.Fields(line); {
+		case len(fields) < 5:
+		case fields[3] == "durable":
+			durable, _ = strconv.ParseUint(fields[4], 10, 64) // A partial write gives 0, and the caller retries.
+		case strings.HasPrefix(fields[3], "log/"):
+			written, _ = strconv.ParseUint(fields[1], 10, 64)
+		}
+	}
+	if written == 0 || durable < written {
+		return fmt.Errorf("the journal of %s lists its last log in edit %d, and is durable up to edit %d", n, written, durable)
+	}
+	return nil
 }
 
 func (o *operator) wantRecords(topic string, want int) {
@@ -62,13 +85,8 @@ func TestRecordsSurviveAPowerLossOfAllAndTheLossOfOneMachine(t *testing.T) {
 	}
 	o.Start(o.ctx)
 	o.produce(cluster.Topic, 1000)
-	for i, n := range o.Nodes {
-		o.Eventually("the broker has fsynced its journal, and can tell whether a log was replaced", func(context.Context) error {
-			if synced, err := powerloss.Synced(journals[i], filepath.Join(n.DataDir(), sidecar.Journal.Name)); !synced {
-				return cmp.Or(err, fmt.Errorf("the journal of %s has edits that are not fsynced", n))
-			}
-			return nil
-		})
+	for _, n := range o.Nodes {
+		o.Eventually("the broker can tell whether a log was replaced", func(context.Context) error { return inventoryIsDurable(n) })
 	}
 	o.produce(cluster.Topic, 1000)
 	cluster.Kill(o.Nodes...)

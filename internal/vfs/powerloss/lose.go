@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // sector is the unit that a disk writes atomically.
@@ -53,16 +51,6 @@ func Lose(dir string, random *rand.Rand) (Lost, error) {
 	}
 	return lost, errors.Join(os.WriteFile(filepath.Join(dir, lossesName), []byte(strconv.Itoa(losses+1)), 0o644),
 		os.RemoveAll(filepath.Join(dir, savedDir)), os.RemoveAll(filepath.Join(dir, namesName)))
-}
-
-// Synced reports whether Lose would leave the contents of a file as they are now. The process that uses the journal dir may be running.
-func Synced(dir, path string) (bool, error) {
-	var stat unix.Stat_t
-	if err := unix.Stat(path, &stat); err != nil {
-		return false, fmt.Errorf("stat %s: %w", path, err)
-	}
-	notes, err := readUndoRecords(filepath.Join(dir, inodesDir, strconv.FormatUint(stat.Ino, 10)))
-	return err == nil && len(notes) == 0, err
 }
 
 // lossesSoFar returns how many times Lose has been called on dir.

@@ -42,9 +42,6 @@ func TestSyncedBytesSurvive(t *testing.T) {
 				check(t, f.Close()) // otherwise the process counts as killed
 			}
 		}
-		if must(Synced(journal, path))(t) && !bytes.Equal(synced, now) {
-			t.Fatalf("seed %d: a file with unsynced data counts as synced", seed)
-		}
 		lost := must(Lose(journal, random))(t)
 		left := must(os.ReadFile(path))(t)
 		for at := 0; at < len(left); at += sector {
