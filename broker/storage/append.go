@@ -88,15 +88,10 @@ func (l *Log) appendLeader(records []byte, epoch kafka.LeaderEpoch, o AppendOpti
 	}
 	var r appendSummary
 	next := l.LogEnd()
-	for rest := records; len(rest) > 0; {
-		v, after, err := batch.Next(rest)
-		if err != nil {
-			return Appended{}, wireError(err)
-		}
+	for v := range batch.AllValidated(records) {
 		batch.Restamp(v, next, epoch)
 		r.add(v)
 		next = v.EndOffset()
-		rest = after
 	}
 	return l.append(records, r, o)
 }

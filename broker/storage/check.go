@@ -45,8 +45,7 @@ func (c *settings) check(records []byte, o AppendOptions) (validated, error) {
 	if len(records) == 0 {
 		return validated{}, errcode.New(errcode.InvalidRecord, "no records to append")
 	}
-	for rest := records; len(rest) > 0; {
-		v, after, err := batch.Next(rest)
+	for v, err := range batch.All(records) {
 		if err != nil {
 			return validated{}, wireError(err)
 		}
@@ -54,7 +53,6 @@ func (c *settings) check(records []byte, o AppendOptions) (validated, error) {
 			return validated{}, errcode.New(errcode.MessageTooLarge, "batch of %d bytes exceeds max.message.bytes (%d)", v.Size(),
 				c.MaxMessageBytes)
 		}
-		rest = after
 	}
 	return validated{records: records, logAppendTimeMs: -1}, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/compaction"
-	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
 	"kvorum/broker/storage/tier"
@@ -214,9 +213,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 		return err
 	}
 	defer s.log.Release()
-	c.l.appending.Lock()
-	state := c.l.stateOf(s)
-	c.l.appending.Unlock()
+	state := c.l.lockedStateOf(s)
 	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: state.bytes, End: state.end, Dense: true, SparseEnd: c.l.gaps.SparseEnd()}
 	w := batchscan.Walk(file, batchscan.Cursor{Position: position, Offset: s.base})
 	defer w.Release()
@@ -280,8 +277,8 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 	}
 	f.PurgeLimit, f.PurgedEnd = l.deletions.purgeLimit(), 0
 	f.Transactions.Ended = func(a AbortedTransaction) error { return cleaned.aborted.Add(a) }
-	for i, s := range group {
-		if err = c.cleanSegment(ctx, f, s, c.upper(group, i), cleaned); err != nil {
+	for _, s := range group {
+		if err = c.cleanSegment(ctx, f, s, cleaned); err != nil {
 			break
 		}
 	}
@@ -295,29 +292,20 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 	return c.swap(cleaned, group, f.PurgedEnd)
 }
 
-// upper returns the exclusive end offset of the i-th segment of a group.
-func (c *cleaning) upper(group []*segment, i int) kafka.Offset {
-	if i+1 < len(group) {
-		return group[i+1].base
-	}
-	all := *c.l.segments.Load()
-	if at := slices.Index(all, group[i]); at >= 0 && at+1 < len(all) {
-		return all[at+1].base
-	}
-	return c.r.End // The segment was removed, which swap will detect.
-}
-
 // cleanSegment appends the surviving records of segment s to segment to.
-func (c *cleaning) cleanSegment(ctx context.Context, f *compaction.Filter, s *segment, upper kafka.Offset, to *segment) error {
-	aborted, err := c.l.AbortedTransactions(s.base, upper)
+func (c *cleaning) cleanSegment(ctx context.Context, f *compaction.Filter, s, to *segment) error {
+	aborted, err := c.l.AbortedTransactions(s.base, c.l.lockedStateOf(s).end)
 	if err != nil {
 		return err
 	}
 	f.Transactions.Expect(aborted)
-	c.out = c.out[:0]
-	err = c.read(ctx, s, 0, func(v batch.View) (bool, error) {
-		var err error
-		if c.out, err = f.Append(c.out, v); err != nil {
+	return c.copy(ctx, s, 0, to, f.Append)
+}
+
+// copy appends what filter retains of the batches of segment s, starting at position, to segment to.
+func (c *cleaning) copy(ctx context.Context, s *segment, position int64, to *segment, filter func([]byte, batch.View) ([]byte, error)) error {
+	err := c.read(ctx, s, position, func(v batch.View) (_ bool, err error) {
+		if c.out, err = filter(c.out, v); err != nil {
 			return false, fmt.Errorf("batch at offset %d: %w", v.BaseOffset(), err)
 		}
 		if len(c.out) >= c.o.buffer() {
@@ -415,7 +403,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 		err = l.dir.Sync()
 	}
 	if err == nil {
-		err = errors.Join(l.snapshots.dropBetween(cleaned.base, next[at+1].base), l.derived.saveManifest(false))
+		err = errors.Join(l.snapshots.drop(cleaned.base+1, next[at+1].base), l.derived.saveManifest(false))
 		l.RequestFlush() // The flush makes the recorded size durable.
 	}
 	if err != nil {
@@ -475,7 +463,7 @@ func markDeleted(segments []*segment) ([]string, error) {
 		if err := s.rename(logfile.Deleted); err != nil {
 			return paths, err
 		}
-		for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+		for _, h := range s.files() {
 			if path := h.Name(); strings.HasSuffix(path, logfile.Deleted) {
 				paths = append(paths, path)
 			}
@@ -490,7 +478,7 @@ func markDeleted(segments []*segment) ([]string, error) {
 // renameFrom replaces the suffix from with the suffix to on all files of the segment. A segment without aborted transactions has no transaction index
 // file, so only the recorded path of that index changes.
 func (s *segment) renameFrom(from, to string) error {
-	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+	for _, h := range s.files() {
 		path := strings.TrimSuffix(h.Name(), from) + to
 		err := h.Rename(path)
 		if errors.Is(err, errNotExist) && h == s.aborted.File() {

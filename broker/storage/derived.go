@@ -50,8 +50,7 @@ func (d *derivedFiles) checkIndexes(s *segment) error {
 		}
 		switch {
 		case errors.Is(err, index.ErrCorrupt):
-			d.log.dir.logRebuild(s.log.Name(), err)
-			return d.rebuildIndexes(s, s.size.Load())
+			return d.replaceIndexes(s, err)
 		case err == nil && s != d.log.active(): // A full disk may have deferred the writes of a rebuild.
 			return errors.Join(s.offsets.Flush(), s.times.Flush())
 		}
@@ -110,7 +109,7 @@ func (d *derivedFiles) checkInherited(s *segment) error {
 		}
 		if mismatch != nil { // This is no evidence against the disk, because another program wrote the index.
 			l.logger.Info("rebuilding inherited index", "partition", l.options.Partition.String(), "file", s.log.Name(), "reason", mismatch)
-			return d.rebuildIndexes(s, state.bytes)
+			return d.rebuildIndexes(s)
 		}
 		s.expect(manifest.Segment{Offsets: audit.Offsets, Times: audit.Times, Largest: audit.Largest})
 		return nil

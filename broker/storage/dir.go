@@ -208,12 +208,6 @@ func (d *partitionDir) logRebuild(path string, cause error) {
 	d.countRebuild()
 }
 
-// logIndexRebuild is like logRebuild for an index.
-func (d *partitionDir) logIndexRebuild(path string, cause error) {
-	d.logger.Warn("rebuilding corrupt index", "partition", d.partition.String(), "file", path, "error", cause)
-	d.countRebuild()
-}
-
 func (d *partitionDir) countRebuild() {
 	if d.rebuilds != nil {
 		d.rebuilds.Add(1)

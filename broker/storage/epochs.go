@@ -114,10 +114,7 @@ func (e *LeaderEpochs) noteAppend(records []byte, highest kafka.LeaderEpoch) {
 	if highest <= e.Latest() {
 		return
 	}
-	for v, err := range batch.All(records) {
-		if err != nil {
-			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
-		}
+	for v := range batch.AllValidated(records) {
 		e.assign(v.Epoch(), v.BaseOffset())
 	}
 }

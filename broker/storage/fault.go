@@ -50,7 +50,7 @@ func FaultOf(err error) Fault {
 // readFailed converts the error of a read at offset from into the error for the client. Only a disk failure takes the log offline, because one
 // corrupt batch does not affect the others. l.appending must not be held.
 func (l *Log) readFailed(err error, from kafka.Offset) error {
-	if FaultOf(err) != CorruptionFault {
+	if FaultOf(err) != CorruptionFault || errcode.CodeOf(err) != errcode.UnknownServerError {
 		return l.searchFailed(err)
 	}
 	if errors.Is(err, batchscan.ErrLegacy) {

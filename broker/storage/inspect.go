@@ -28,6 +28,13 @@ func (l *Log) stateOf(s *segment) segmentState {
 	return segmentState{segment: s, bytes: s.size.Load(), end: l.endOfSegment(s), truncations: l.truncations.Load()}
 }
 
+// lockedStateOf is like stateOf, but acquires l.appending.
+func (l *Log) lockedStateOf(s *segment) segmentState {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	return l.stateOf(s)
+}
+
 // endOfSegment returns the base offset of the next segment, or the log end offset. It returns batchscan.NoEnd while Open does not know that offset yet.
 func (l *Log) endOfSegment(s *segment) kafka.Offset {
 	if all := l.segments.Load(); all != nil {
@@ -188,9 +195,7 @@ func (cs *Corruptions) record(s *segment, cause error, from kafka.Offset) {
 // inspect examines a segment without blocking appends, and records what it finds. It returns filecache.ErrGone if the log has changed concurrently.
 func (cs *Corruptions) inspect(s *segment, e examination) (found bool, err error) {
 	l := cs.log
-	l.appending.Lock()
-	state := l.stateOf(s)
-	l.appending.Unlock()
+	state := l.lockedStateOf(s)
 	ranges, err := cs.examine(state, e)
 	l.appending.Lock()
 	defer l.appending.Unlock()

@@ -39,7 +39,7 @@ func LocateIn(fs vfs.FS, dir string, at kafka.Offset) (Location, error) {
 }
 
 // locateFile searches one segment. It uses the index to find a batch before the offset, and scans batch headers from there.
-func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found bool, err error) {
+func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found bool, _ error) {
 	where := Location{
 		File: fs.PathJoin(dir, logfile.Name(base, logfile.Log)), Segment: base, Index: fs.PathJoin(dir, logfile.Name(base, logfile.Index)),
 		IndexOffset: kafka.NoOffset,
@@ -50,19 +50,7 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 	}
 	from := index.LookupIn(data, base, at)
 	where.IndexOffset, where.IndexPosition = from.Last, from.Position
-	f, err := fs.Open(where.File)
-	if err != nil {
-		return where, false, err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	info, err := f.Stat()
-	if err != nil {
-		return where, false, err
-	}
-	w := batchscan.Headers(f, where.File)
-	defer w.Release()
-	for position := where.IndexPosition; position < info.Size(); {
-		h, err := w.Next(position, info.Size())
+	for h, err := range batchscan.EachInFile(fs, where.File, from.Position) {
 		if errors.Is(err, batch.ErrShort) {
 			return where, false, nil // The batch is still being written.
 		}
@@ -73,7 +61,6 @@ func locateFile(fs vfs.FS, dir string, base, at kafka.Offset) (_ Location, found
 			where.Position, where.Size, where.Batch, where.Last, where.Epoch = h.Position, h.Size, h.Base, h.Last, h.Epoch
 			return where, true, nil
 		}
-		position = h.End()
 	}
 	return where, false, nil
 }

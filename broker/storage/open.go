@@ -52,7 +52,7 @@ func NewEmpty(o Options) *Log {
 // initOffsets has run. The loader instead corrects the checkpointed offsets in the log's copy of the options as it learns more.
 type loader struct {
 	*Log
-	// names lists the files of the directory.
+	// names lists the files of the directory in ascending order.
 	names []string
 	// origin is the origin with which the manifest was found.
 	origin manifest.Origin

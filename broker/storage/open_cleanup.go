@@ -20,57 +20,74 @@ import (
 // output of finished compactions. After an unclean shutdown it always fsyncs the directory, because a killed process may have removed or renamed a file
 // without making that durable.
 func (l *loader) completeInterruptedOps() ([]string, error) {
-	names, err := l.dir.FS.List(l.dir.Path)
+	found, err := l.list()
 	if err != nil {
 		return nil, err
 	}
-	swaps, err := l.removeUnfinishedSwaps(names)
+	swaps, err := l.removeUnfinishedSwaps(found)
 	if err != nil {
 		return nil, err
 	}
-	names, changed, err := l.removeTempFiles(names)
+	names, err := l.removeEach(found, isTemporary)
 	if err != nil {
 		return nil, err
 	}
 	if err := l.loadManifest(names); err != nil {
 		return nil, err
 	}
-	removed, err := l.finishRetention(names)
-	if err != nil {
+	if names, err = l.finishRetention(names); err != nil {
 		return nil, err
 	}
-	changed = changed || removed
 	if len(swaps) > 0 {
-		changed = true
-		if err := l.finishSwap(swaps); err != nil {
+		if err := l.finishSwap(names, swaps); err != nil {
 			return nil, err
 		}
 	}
-	if names, err = l.dir.FS.List(l.dir.Path); err != nil {
+	if names, err = l.list(); err != nil {
 		return nil, err
 	}
-	orphans, err := l.removeOrphans(names)
-	if err != nil || !changed && !orphans && l.options.Clean {
+	if names, err = l.removeOrphans(names); err != nil || l.options.Clean && slices.Equal(names, found) {
 		return names, err
 	}
-	if err := l.dir.Sync(); err != nil {
-		return nil, err
+	return names, l.dir.Sync()
+}
+
+// list returns the sorted names of the directory's files.
+func (l *loader) list() ([]string, error) {
+	names, err := l.dir.FS.List(l.dir.Path)
+	slices.Sort(names)
+	return names, err
+}
+
+// hasFile reports whether sorted names include the file with an offset and a suffix.
+func hasFile(names []string, at kafka.Offset, suffix string) bool {
+	_, found := slices.BinarySearch(names, logfile.Name(at, suffix))
+	return found
+}
+
+// removeEach removes the selected files, and returns the other names.
+func (l *loader) removeEach(names []string, selects func(name string) bool) (kept []string, err error) {
+	for _, name := range names {
+		if selects(name) {
+			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
+		} else {
+			kept = append(kept, name)
+		}
 	}
-	return l.dir.FS.List(l.dir.Path)
+	return kept, err
 }
 
 // finishRetention removes the segments whose removal a crash has undone. It requires the segment that followed them, which shows that the manifest describes
 // these files.
-func (l *loader) finishRetention(names []string) (changed bool, err error) {
-	bases := logfile.Offsets(names, logfile.Log)
-	n, followed := slices.BinarySearch(bases, l.dir.manifest.RemovedEnd())
-	if !followed {
-		return false, nil
+func (l *loader) finishRetention(names []string) ([]string, error) {
+	end := l.dir.manifest.RemovedEnd()
+	if !hasFile(names, end, logfile.Log) {
+		return names, nil
 	}
-	for _, base := range bases[:n] {
-		err = errors.Join(err, l.dir.Remove(logfile.Name(base, logfile.Log)))
-	}
-	return n > 0, err
+	return l.removeEach(names, func(name string) bool {
+		base, suffix, _ := logfile.Parse(name)
+		return suffix == logfile.Log && base < end
+	})
 }
 
 // removeUnfinishedSwaps durably removes the .swap files of a compaction that crashed while it renamed its .cleaned files, and returns the other .swap files.
@@ -126,23 +143,15 @@ func (l *loader) isUnfinishedSwap(base kafka.Offset, cleaned, logs []kafka.Offse
 	return false, err
 }
 
-// removeTempFiles removes deleted and unfinished files, and returns the other names.
-func (l *loader) removeTempFiles(names []string) (kept []string, changed bool, err error) {
-	for _, name := range names {
-		_, suffix, ok := logfile.Parse(name)
-		if strings.HasSuffix(name, logfile.Temporary) ||
-			ok && (strings.HasSuffix(suffix, logfile.Cleaned) || strings.HasSuffix(suffix, logfile.Deleted) && !importer.Obsolete(name)) {
-			changed = true
-			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
-			continue
-		}
-		kept = append(kept, name)
-	}
-	return kept, changed, err
+// isTemporary reports whether a file is deleted or unfinished.
+func isTemporary(name string) bool {
+	_, suffix, ok := logfile.Parse(name)
+	return strings.HasSuffix(name, logfile.Temporary) ||
+		ok && (strings.HasSuffix(suffix, logfile.Cleaned) || strings.HasSuffix(suffix, logfile.Deleted) && !importer.Obsolete(name))
 }
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
-func (l *loader) finishSwap(swaps []string) error {
+func (l *loader) finishSwap(names, swaps []string) error {
 	first, end, listed := kafka.Offset(math.MaxInt64), kafka.Offset(0), l.dir.manifest.All(manifest.Listed)
 	for _, name := range swaps {
 		base, suffix, _ := logfile.Parse(name)
@@ -159,22 +168,16 @@ func (l *loader) finishSwap(swaps []string) error {
 		}
 		first, end = min(first, base), max(end, next)
 	}
-	names, err := l.dir.FS.List(l.dir.Path)
+	_, err := l.removeEach(names, func(name string) bool {
+		base, suffix, _ := logfile.Parse(name)
+		return segmentFile(suffix) && first <= base && base < end
+	})
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		base, suffix, ok := logfile.Parse(name)
-		if !ok || base < first || base >= end || !segmentFile(suffix) {
-			continue
-		}
-		if err := l.dir.FS.Remove(l.dir.At(name)); err != nil {
-			return err
-		}
-	}
 	// After a crash, this function again removes every segment file in the range of the remaining .log.swap files. In ascending order, the only renamed file in
 	// that range is an offset index, which is rebuilt.
-	for _, name := range slices.Sorted(slices.Values(swaps)) {
+	for _, name := range swaps {
 		if err := l.dir.FS.Rename(l.dir.At(name), l.dir.At(strings.TrimSuffix(name, logfile.Swap))); err != nil {
 			return err
 		}
@@ -184,24 +187,11 @@ func (l *loader) finishSwap(swaps []string) error {
 
 // eachHeader calls visit for each batch of a segment file. It returns an error at the first invalid header.
 func (l *loader) eachHeader(name string, visit func(batchscan.Header)) error {
-	f, err := l.dir.FS.Open(l.dir.At(name))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	w := batchscan.Headers(f, l.dir.At(name))
-	defer w.Release()
-	for position := int64(0); position < info.Size(); {
-		h, err := w.Next(position, info.Size())
+	for h, err := range batchscan.EachInFile(l.dir.FS, l.dir.At(name), 0) {
 		if err != nil {
 			return err
 		}
 		visit(h)
-		position = h.End()
 	}
 	return nil
 }
@@ -215,22 +205,13 @@ func segmentFile(suffix string) bool {
 }
 
 // removeOrphans removes indexes whose log file is missing, and history files whose snapshot is missing.
-func (l *loader) removeOrphans(names []string) (changed bool, err error) {
-	exists := make(map[string]bool, len(names))
-	for _, name := range names {
-		exists[name] = true
-	}
+func (l *loader) removeOrphans(names []string) ([]string, error) {
 	logs := logfile.Offsets(names, logfile.Log)
-	for _, name := range names {
+	return l.removeEach(names, func(name string) bool {
 		base, suffix, ok := logfile.Parse(name)
 		if suffix == logfile.TxnIndex && l.dir.manifest.Has(manifest.Listed, base) && len(logs) > 0 && base < logs[len(logs)-1] {
-			continue // If the segment is missing and cannot be repaired, only this file has the outcome of its transactions.
+			return false // If the segment is missing and cannot be repaired, only this file has the outcome of its transactions.
 		}
-		if segmentFile(suffix) && !exists[logfile.Name(base, logfile.Log)] ||
-			ok && sidecar.ProducerHistory.Matches(name) && !exists[logfile.Name(base, logfile.Snapshot)] {
-			changed = true
-			err = errors.Join(err, l.dir.FS.Remove(l.dir.At(name)))
-		}
-	}
-	return changed, err
+		return segmentFile(suffix) && !hasFile(names, base, logfile.Log) || ok && sidecar.ProducerHistory.Matches(name) && !hasFile(names, base, logfile.Snapshot)
+	})
 }

@@ -58,10 +58,7 @@ func (l *loader) scanEpochs(s *segment, scan *epochScan) error {
 		return err
 	}
 	defer s.log.Release()
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
-	for position, size := int64(0), s.size.Load(); position < size; {
-		h, err := w.Next(position, size)
+	for h, err := range batchscan.Each(f, s.log.Name(), 0, s.size.Load()) {
 		switch flushed := l.wasFlushed(max(scan.end, s.base)); {
 		case batchscan.IsCorrupt(err):
 			scan.stop(flushed)
@@ -81,7 +78,7 @@ func (l *loader) scanEpochs(s *segment, scan *epochScan) error {
 			l.deletions.state.Store(&state)
 		}
 		l.epochs.assign(h.Epoch, h.Base)
-		position, scan.previous, scan.end = h.End(), scan.end, h.Last+1
+		scan.previous, scan.end = scan.end, h.Last+1
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"sort"
 
 	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
@@ -47,12 +46,7 @@ func (l *loader) findShortSegments(all []*segment, scanned int) error {
 // openSegments returns the existing segments, sorted by base offset.
 func (l *loader) openSegments() ([]*segment, error) {
 	var all []*segment
-	var last kafka.Offset
-	for _, name := range l.names {
-		base, suffix, ok := logfile.Parse(name)
-		if !ok || suffix != logfile.Log {
-			continue
-		}
+	for _, base := range logfile.Offsets(l.names, logfile.Log) {
 		s := newSegment(l.dir, base, "", l.options.NowMs)
 		info, err := l.dir.FS.Stat(s.log.Name())
 		if err != nil {
@@ -60,12 +54,9 @@ func (l *loader) openSegments() ([]*segment, error) {
 		}
 		s.size.Store(info.Size())
 		s.modified = info.ModTime().UnixMilli()
-		if base >= last {
-			last, l.restoredNs = base, restoredNs(info)
-		}
+		l.restoredNs = restoredNs(info)
 		all = append(all, s)
 	}
-	sort.Slice(all, func(i, j int) bool { return all[i].base < all[j].base })
 	return all, nil
 }
 
@@ -80,11 +71,7 @@ func restoredNs(info fs.FileInfo) int64 {
 
 // completeIndexes rebuilds missing indexes.
 func (l *loader) completeIndexes(all []*segment) error {
-	exists := make(map[string]bool, len(l.names))
-	for _, name := range l.names {
-		exists[name] = true
-	}
-	if err := l.expectIndexes(all, exists); err != nil {
+	if err := l.expectIndexes(all); err != nil {
 		return err
 	}
 	scanned := len(all) // Recovery rebuilds the indexes from this segment on.
@@ -95,12 +82,12 @@ func (l *loader) completeIndexes(all []*segment) error {
 		return err
 	}
 	for _, s := range all[:scanned] {
-		if exists[logfile.Name(s.base, logfile.Index)] && exists[logfile.Name(s.base, logfile.TimeIndex)] {
+		if hasFile(l.names, s.base, logfile.Index) && hasFile(l.names, s.base, logfile.TimeIndex) {
 			continue
 		}
 		l.logger.Warn("rebuilding missing index", "partition", l.options.Partition.String(), "file", s.log.Name())
 		l.dir.countRebuild()
-		if err := l.derived.rebuildIndexes(s, s.size.Load()); err != nil {
+		if err := l.derived.rebuildIndexes(s); err != nil {
 			return err
 		}
 	}
@@ -108,9 +95,9 @@ func (l *loader) completeIndexes(all []*segment) error {
 }
 
 // expectIndexes gives the segments of a log that is being opened the checksums of their indexes.
-func (l *loader) expectIndexes(all []*segment, exists map[string]bool) error {
+func (l *loader) expectIndexes(all []*segment) error {
 	for _, s := range all {
-		has := func(suffix string) bool { return exists[logfile.Name(s.base, suffix)] }
+		has := func(suffix string) bool { return hasFile(l.names, s.base, suffix) }
 		switch e, ok := l.dir.manifest.Segment(s.base); {
 		case ok && (e.Sealed || e.Size == s.size.Load()):
 			s.recorded = &e

@@ -279,14 +279,8 @@ func (p *Patch) ProducersBefore() ([]producer.Entry, error) {
 				if h.Base >= p.From {
 					return io.EOF
 				}
-				states.Begin(producer.Replication)
-				if producer.AffectedBy(v) {
-					if _, _, err := states.Add(v, 0); err != nil {
-						return err
-					}
-				}
-				states.Commit(h.Last + 1)
-				return nil
+				_, err := states.Replay(v)
+				return err
 			},
 		})
 		if err != nil && !errors.Is(err, io.EOF) {

@@ -102,11 +102,6 @@ func (l *Log) bytesBefore(all []*segment, offset kafka.Offset) (int64, error) {
 	if offset <= all[i].base {
 		return sizeOf(all[:i]), nil
 	}
-	f, err := all[i].log.Acquire()
-	if err != nil {
-		return 0, err
-	}
-	defer all[i].log.Release()
-	position, _, err := all[i].truncationPoint(f, offset)
+	position, _, err := all[i].truncationPoint(offset)
 	return sizeOf(all[:i]) + position, err
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -133,12 +132,7 @@ func (p *Producers) validate(records []byte, o AppendOptions) (earlier producer.
 	p.state.Begin(o.Origin)
 	p.state.SetGuard(o.Guard)
 	p.state.SetEnds(o.Ends)
-	for rest := records; len(rest) > 0; {
-		v, after, err := batch.Next(rest)
-		if err != nil {
-			panic(fmt.Sprintf("storage: append of unvalidated batches: %v", err))
-		}
-		rest = after
+	for v := range batch.AllValidated(records) {
 		if !producer.AffectedBy(v) {
 			continue
 		}

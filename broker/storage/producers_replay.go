@@ -117,7 +117,7 @@ func (p *Producers) replaySegment(s *segment, from, to kafka.Offset) error {
 	limit := s.size.Load()
 	h, found, err := s.seek(f, from, limit, true)
 	if errors.Is(err, index.ErrCorrupt) {
-		if err := p.log.derived.rebuildIndexes(s, limit); err != nil {
+		if err := p.log.derived.rebuildIndexes(s); err != nil {
 			return err
 		}
 		h, found, err = s.seek(f, from, limit, true)
@@ -150,18 +150,14 @@ func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State)
 	if err != nil {
 		return nil, err
 	}
-	if !producer.AffectedBy(v) {
-		states.EnterEpoch(h.Epoch)
-		return nil, nil
-	}
-	if h.Base < states.End() { // Either this batch or the previous one is corrupt.
+	if producer.AffectedBy(v) && h.Base < states.End() { // Either this batch or the previous one is corrupt.
 		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())
 	}
-	states.Begin(producer.Replication)
-	if _, _, err := states.Add(v, 0); err != nil {
+	ended, err := states.Replay(v)
+	if err != nil {
 		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
 	}
-	return states.Commit(h.Last + 1), nil
+	return ended, nil
 }
 
 // abort adds the aborted transactions among the completed ones to the transaction index.

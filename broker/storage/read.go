@@ -51,8 +51,6 @@ func (l *Log) readWith(from kafka.Offset, maxBytes int, upTo kafka.Offset, minOn
 			if err := l.derived.repairAborted(from); err != nil {
 				return Slice{}, nil, l.readFailed(err, from)
 			}
-		case errcode.CodeOf(err) != errcode.UnknownServerError:
-			return Slice{}, nil, err
 		default:
 			return Slice{}, nil, l.readFailed(err, from)
 		}

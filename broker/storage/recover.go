@@ -78,7 +78,7 @@ func (l *loader) loadClean(all []*segment) (kafka.Offset, error) {
 	}
 	if _, closed := l.dir.manifest.Closed(end); err != nil || s.corrupt() || !closed && end != o.RecoveryPoint && s.size.Load() > 0 {
 		if errors.Is(err, index.ErrCorrupt) {
-			l.dir.logIndexRebuild(s.log.Name(), err)
+			l.dir.logRebuild(s.log.Name(), err)
 		}
 		s.damage.Store(nil)
 		// A clean shutdown flushes everything, and takes the last snapshot at the log end offset.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
-	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -18,16 +17,21 @@ import (
 func (d *derivedFiles) reindex(s *segment, cause error) error {
 	d.log.appending.Lock()
 	defer d.log.appending.Unlock()
-	d.log.dir.logIndexRebuild(s.log.Name(), cause)
-	return d.rebuildIndexes(s, s.size.Load())
+	return d.replaceIndexes(s, cause)
 }
 
-// rebuildIndexes rebuilds the offset index and the time index from the intact batches in the first size bytes of a segment.
-func (d *derivedFiles) rebuildIndexes(s *segment, size int64) error {
+// replaceIndexes is like reindex, but Log.appending must be held.
+func (d *derivedFiles) replaceIndexes(s *segment, cause error) error {
+	d.log.dir.logRebuild(s.log.Name(), cause)
+	return d.rebuildIndexes(s)
+}
+
+// rebuildIndexes rebuilds the offset index and the time index from the intact batches of a segment.
+func (d *derivedFiles) rebuildIndexes(s *segment) error {
 	l := d.log
 	state := l.stateOf(s)
-	state.bytes, d.saved = size, nil
-	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(size)}
+	d.saved = nil
+	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(state.bytes)}
 	if err := s.reset(); err != nil {
 		return err
 	}
@@ -42,7 +46,7 @@ func (d *derivedFiles) rebuildIndexes(s *segment, size int64) error {
 		return fmt.Errorf("rebuild the indexes of %s: %w", s.log.Name(), err)
 	}
 	l.corruptions.add(s, found)
-	if s.unread = s.corruptionFrom(0); s.unread == nil && indexed < size {
+	if s.unread = s.corruptionFrom(0); s.unread == nil && indexed < state.bytes {
 		s.unread = fmt.Errorf("%w: %w", batchscan.ErrLegacy, batch.ErrMagic)
 	}
 	s.unindexed = s.unread
@@ -53,8 +57,7 @@ func (d *derivedFiles) rebuildIndexes(s *segment, size int64) error {
 func (d *derivedFiles) seal(s *segment) error {
 	err := s.seal()
 	if errors.Is(err, index.ErrCorrupt) {
-		d.log.dir.logIndexRebuild(s.log.Name(), err)
-		err = d.rebuildIndexes(s, s.size.Load())
+		return d.replaceIndexes(s, err)
 	}
 	return err
 }
@@ -62,16 +65,11 @@ func (d *derivedFiles) seal(s *segment) error {
 // repairActive makes the indexes of the active segment usable before an append writes anything. intact is false if that is impossible, and the append
 // must then go to a new segment that the corruption does not affect. hasProducerID is true if the append may complete transactions.
 func (d *derivedFiles) repairActive(s *segment, hasProducerID bool) (intact bool, err error) {
-	if err := s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
-		d.log.dir.logIndexRebuild(s.log.Name(), err)
-		if err := d.rebuildIndexes(s, s.size.Load()); err != nil {
-			return false, err
-		}
-	} else if err != nil {
-		return false, err
+	if err = s.loadMaxTimestamp(); errors.Is(err, index.ErrCorrupt) {
+		err = d.replaceIndexes(s, err)
 	}
-	if s.corrupt() {
-		return false, nil
+	if err != nil || s.corrupt() {
+		return false, err
 	}
 	if !hasProducerID {
 		return true, nil
@@ -139,17 +137,13 @@ func (s *segment) refreshTime(size int64) error {
 	if err != nil {
 		return err
 	}
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
-	for position := from.Position; position < size; {
-		h, err := w.Next(position, size)
+	for h, err := range batchscan.Each(f, s.log.Name(), from.Position, size) {
 		if err != nil {
 			return err
 		}
 		if h.MaxTimestamp > s.largest.Timestamp {
 			s.largest = index.TimeEntry{Timestamp: h.MaxTimestamp, Offset: h.Last}
 		}
-		position = h.End()
 	}
 	return nil
 }
@@ -178,7 +172,7 @@ func (l *Log) drop(all []*segment) error {
 // remove deletes the segment's files, starting with the log file. After a crash, the next Open removes the orphaned indexes.
 func (s *segment) remove() error {
 	err := s.invalidate()
-	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+	for _, h := range s.files() {
 		if e := h.FS().Remove(h.Name()); e != nil && !errors.Is(e, errNotExist) {
 			err = errors.Join(err, e)
 		}

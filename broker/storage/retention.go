@@ -317,7 +317,7 @@ func (l *Log) deleteFirst(n int) ([]string, error) {
 	if err != nil {
 		return paths, err
 	}
-	err = l.snapshots.dropBefore(kept[0].base)
+	err = l.snapshots.drop(0, kept[0].base)
 	if l.dir.manifest.Unsaved() {
 		l.RequestFlush()
 	}

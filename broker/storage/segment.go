@@ -139,17 +139,13 @@ func (s *segment) append(records []byte, interval int64) error {
 
 // index adds the index entries for batches that were written at position.
 func (s *segment) index(records []byte, position, interval int64) error {
-	for len(records) > 0 {
-		v, rest, err := batch.Next(records)
-		if err != nil {
-			panic(fmt.Sprintf("storage: indexing unvalidated batches: %v", err))
-		}
+	for v := range batch.AllValidated(records) {
 		h := batchscan.Header{Position: position, Size: int64(v.Size()), Base: v.BaseOffset(), Last: v.LastOffset(), MaxTimestamp: v.MaxTimestamp()}
 		if err := s.indexBatch(h, interval); err != nil {
 			return err
 		}
 		s.recent.Add(h)
-		position, records = position+h.Size, rest
+		position = h.End()
 	}
 	return nil
 }
@@ -236,6 +232,11 @@ func (s *segment) seal() error {
 		return err
 	}
 	return errors.Join(s.releaseReserved(), s.offsets.Flush(), s.times.Flush())
+}
+
+// files returns the log file, followed by the index files.
+func (s *segment) files() []*filecache.File {
+	return []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()}
 }
 
 // closeIfIdle closes the segment's idle files until their next use.

@@ -4,13 +4,12 @@ import (
 	"errors"
 	"slices"
 
-	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
 )
 
 // rename adds a suffix to the names of the segment's files.
 func (s *segment) rename(suffix string) error {
-	for _, h := range []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()} {
+	for _, h := range s.files() {
 		if err := h.Rename(h.Name() + suffix); err != nil && !errors.Is(err, errNotExist) {
 			return err
 		}

@@ -76,17 +76,12 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 		}
 		start = max(start, e.Last)
 	}
-	f, err := s.log.Acquire()
-	if err != nil {
-		return Excess{}, err
-	}
-	defer s.log.Release()
 	hw := l.HighWatermark()
-	aged, _, err := s.truncationPoint(f, min(start, hw))
+	aged, _, err := s.truncationPoint(min(start, hw))
 	if err != nil {
 		return Excess{segment: s}, err
 	}
-	position, end, err := s.truncationPoint(f, min(max(start, firstUnexpired.Offset), hw))
+	position, end, err := s.truncationPoint(min(max(start, firstUnexpired.Offset), hw))
 	x := Excess{selection: selected, segment: s, start: end, Bytes: position, aged: aged, Rest: s.size.Load() - position}
 	if s.corruptionFrom(position) != nil {
 		return Excess{}, err // The remainder is corrupt and cannot be copied.
@@ -102,10 +97,7 @@ func (l *Log) keepUntimed(x Excess) (Excess, error) {
 		return Excess{}, err
 	}
 	defer x.segment.log.Release()
-	w := batchscan.Headers(f, x.segment.log.Name())
-	defer w.Release()
-	for position := x.aged; position < x.Bytes; {
-		h, err := w.Next(position, x.Bytes)
+	for h, err := range batchscan.Each(f, x.segment.log.Name(), x.aged, x.Bytes) {
 		if batchscan.IsCorrupt(err) {
 			return Excess{}, nil
 		}
@@ -113,10 +105,9 @@ func (l *Log) keepUntimed(x Excess) (Excess, error) {
 			return Excess{}, err
 		}
 		if h.MaxTimestamp < 0 {
-			x.start, x.Rest, x.Bytes = h.Base, x.Rest+x.Bytes-position, position
+			x.start, x.Rest, x.Bytes = h.Base, x.Rest+x.Bytes-h.Position, h.Position
 			break
 		}
-		position = h.End()
 	}
 	return x, nil
 }
@@ -179,7 +170,7 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 		}
 	}
 	if err == nil {
-		err = c.copyFrom(ctx, s, x.Bytes, short)
+		err = c.copy(ctx, s, x.Bytes, short, func(out []byte, v batch.View) ([]byte, error) { return append(out, v...), nil })
 	}
 	if err == nil {
 		err = short.finish()
@@ -199,20 +190,4 @@ func (l *Log) dropShortened(x Excess) ([]string, error) {
 		return nil, ErrRewriteAborted
 	}
 	return l.deleteLocalSegments(1)
-}
-
-// copyFrom appends the batches of segment s, starting at position, to segment to.
-func (c *cleaning) copyFrom(ctx context.Context, s *segment, position int64, to *segment) error {
-	err := c.read(ctx, s, position, func(v batch.View) (bool, error) {
-		c.out = append(c.out, v...)
-		if len(c.out) < c.o.buffer() {
-			return true, nil
-		}
-		err := c.write(ctx, to)
-		return err == nil, err
-	})
-	if err != nil {
-		return err
-	}
-	return c.write(ctx, to)
 }

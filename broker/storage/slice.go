@@ -46,28 +46,21 @@ func (s Slice) Len() int { return int(s.length) }
 
 // Next returns the offset after the last batch. It reads every batch header. The Slice must not be empty.
 func (s Slice) Next() (kafka.Offset, error) {
+	next := s.Base
 	if s.memory != nil {
-		return nextInMemory(*s.memory, s.Base)
+		for v, err := range batch.All(*s.memory) {
+			if err != nil {
+				return next, err
+			}
+			next = v.EndOffset()
+		}
+		return next, nil
 	}
-	w := batchscan.Headers(s.f, s.segment.log.Name())
-	defer w.Release()
-	next, limit := s.Base, s.position+s.length
-	for position := s.position; position < limit; {
-		h, err := w.Next(position, limit)
+	for h, err := range batchscan.Each(s.f, s.segment.log.Name(), s.position, s.position+s.length) {
 		if err != nil {
 			return next, err
 		}
-		next, position = h.Last+1, h.End()
-	}
-	return next, nil
-}
-
-func nextInMemory(batches []byte, next kafka.Offset) (kafka.Offset, error) {
-	for v, err := range batch.All(batches) {
-		if err != nil {
-			return next, err
-		}
-		next = v.EndOffset()
+		next = h.Last + 1
 	}
 	return next, nil
 }

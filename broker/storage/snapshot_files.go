@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sort"
 
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
@@ -113,13 +112,11 @@ func (f *snapshotFiles) discard(at kafka.Offset, cause error) error {
 
 // dropFrom removes the snapshots at or after an offset.
 func (f *snapshotFiles) dropFrom(from kafka.Offset) error {
-	keep := sort.Search(len(f.offsets), func(i int) bool { return f.offsets[i] >= from })
-	err := f.remove(f.offsets[keep:])
-	if err == nil && keep < len(f.offsets) { // Other snapshots may take their names.
-		err = f.dir.commitRemovals()
+	before := len(f.offsets)
+	if err := f.drop(from, math.MaxInt64); err != nil || len(f.offsets) == before {
+		return err
 	}
-	f.offsets = f.offsets[:keep:keep]
-	return err
+	return f.dir.commitRemovals() // Other snapshots may take their names.
 }
 
 // dropDurablyFrom is like dropFrom, but a power loss cannot bring the snapshots back. New records reuse their offsets, so recovery would load
@@ -132,31 +129,13 @@ func (f *snapshotFiles) dropDurablyFrom(from kafka.Offset) error {
 	return f.dir.Sync()
 }
 
-// dropBefore removes the snapshots before the log's first segment.
-func (f *snapshotFiles) dropBefore(first kafka.Offset) error {
-	n := 0
-	for n < len(f.offsets) && f.offsets[n] < first {
-		n++
-	}
-	err := f.remove(f.offsets[:n])
-	f.offsets = f.offsets[n:]
-	return err
-}
-
-// dropBetween removes the snapshots after one offset and before another. They belong to segments that compaction has merged.
-func (f *snapshotFiles) dropBetween(after, before kafka.Offset) error {
-	from, _ := slices.BinarySearch(f.offsets, after+1)
-	to, _ := slices.BinarySearch(f.offsets, before)
-	if from >= to {
-		return nil
-	}
-	err := f.remove(f.offsets[from:to])
-	f.offsets = slices.Concat(f.offsets[:from], f.offsets[to:])
-	return err
-}
-
-func (f *snapshotFiles) remove(list []kafka.Offset) error {
-	for _, at := range list {
+// drop removes the snapshots in the offset range [from, to).
+func (f *snapshotFiles) drop(from, to kafka.Offset) error {
+	i, _ := slices.BinarySearch(f.offsets, from)
+	j, _ := slices.BinarySearch(f.offsets, to)
+	dropped := f.offsets[i:j]
+	f.offsets = slices.Concat(f.offsets[:i], f.offsets[j:])
+	for _, at := range dropped {
 		f.dir.manifest.DeleteSnapshot(at)
 		if err := f.removeFiles(at); err != nil {
 			return err

@@ -157,21 +157,13 @@ func UnreadableTail(logDir, dirName string, disk *diskspace.Disk, highWatermark 
 // prependUnshared adds the bytes of a segment file that follow the last batch shared with another log, and reports
 // whether there is such a batch. Two logs with the same leader epoch at an offset are identical up to it (KIP-101).
 func (t *Tail) prependUnshared(segment *filecache.File, other *Log) (shared bool, err error) {
-	f, err := segment.FS().Open(segment.Name())
+	info, err := segment.FS().Stat(segment.Name())
 	if err != nil {
 		return false, err
 	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return false, err
-	}
-	w := batchscan.Headers(f, segment.Name())
-	defer w.Release()
 	r := byteRange{file: segment, size: info.Size()}
 	var first, last batchscan.Header
-	for position := int64(0); position < r.size; position = last.End() {
-		h, err := w.Next(position, r.size)
+	for h, err := range batchscan.EachInFile(segment.FS(), segment.Name(), 0) {
 		if batchscan.IsCorrupt(err) {
 			break
 		}

@@ -133,15 +133,9 @@ func foldRecords(states *producer.State, records []byte, to kafka.Offset) error 
 		if err != nil || v.BaseOffset() >= to {
 			return err
 		}
-		if !producer.AffectedBy(v) {
-			states.EnterEpoch(v.Epoch())
-			continue
-		}
-		states.Begin(producer.Replication)
-		if _, _, err := states.Add(v, 0); err != nil {
+		if _, err := states.Replay(v); err != nil {
 			return fmt.Errorf("replay the batch at offset %d: %w", v.BaseOffset(), err)
 		}
-		states.Commit(v.EndOffset())
 	}
 	return nil
 }

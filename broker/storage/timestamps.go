@@ -10,7 +10,6 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
-	"kvorum/protocol/errcode"
 )
 
 // TimestampOffset is the result of a timestamp lookup. Offset is NoOffset if no record matches.
@@ -52,7 +51,7 @@ func (l *Log) lookup(search func([]*segment) (TimestampOffset, error)) (Timestam
 		}
 		found, err := search(*l.segments.Load())
 		if !errors.Is(err, filecache.ErrGone) {
-			return found, l.lookupFailed(err)
+			return found, l.readFailed(err, l.LocalStart())
 		}
 	}
 }
@@ -77,14 +76,6 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, error) {
 	})
 }
 
-// lookupFailed converts the error of a lookup into the error for the client. l.appending must not be held.
-func (l *Log) lookupFailed(err error) error {
-	if err == nil || errcode.CodeOf(err) != errcode.UnknownServerError {
-		return err
-	}
-	return l.readFailed(err, l.LocalStart())
-}
-
 // largestTimestamp returns the largest timestamp of a segment. If batches are corrupt, it relies on the time index, as Apache Kafka does. If that
 // index was built after the corruption occurred, it returns an error along with the timestamp, because a larger timestamp may follow the corruption.
 func (l *Log) largestTimestamp(s *segment) (index.TimeEntry, error) {
@@ -105,8 +96,7 @@ func (l *Log) timeOf(s *segment) (index.TimeEntry, error) {
 		err = s.confirmTime()
 	}
 	if errors.Is(err, index.ErrCorrupt) {
-		l.dir.logIndexRebuild(s.log.Name(), err)
-		err = l.derived.rebuildIndexes(s, s.size.Load())
+		err = l.derived.replaceIndexes(s, err)
 	}
 	if batchscan.IsCorrupt(err) {
 		l.corruptions.record(s, err, s.base)
@@ -135,11 +125,8 @@ func (s *segment) confirmTime() error {
 		}
 		from = h.End()
 	}
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
-	for position := from; position < size; {
-		h, err := w.Next(position, size)
-		if batchscan.IsCorrupt(err) && (t == index.NoTime || !s.offsets.HasEntryAfter(position)) {
+	for h, err := range batchscan.Each(f, s.log.Name(), from, size) {
+		if batchscan.IsCorrupt(err) && (t == index.NoTime || !s.offsets.HasEntryAfter(from)) {
 			s.unindexed = err
 		}
 		if err != nil {
@@ -149,7 +136,7 @@ func (s *segment) confirmTime() error {
 			return fmt.Errorf("%w: %s ends with timestamp %d, but offset %d has timestamp %d", index.ErrCorrupt, s.times.File().Name(), t.Timestamp, h.Last,
 				h.MaxTimestamp)
 		}
-		position = h.End()
+		from = h.End()
 	}
 	return nil
 }
@@ -176,7 +163,7 @@ func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (Times
 		l.appending.Lock()
 		defer l.appending.Unlock()
 		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, index.ErrCorrupt) {
-			if err = l.derived.rebuildIndexes(s, s.size.Load()); err == nil {
+			if err = l.derived.rebuildIndexes(s); err == nil {
 				found, err = l.searchTimestamp(s, target, start, true)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 )
 
 // TruncateTo removes every batch that has records at or after offset to. The log then ends at to, or earlier if to is inside a batch or a gap. If to
@@ -164,10 +163,15 @@ func (l *Log) truncate(to kafka.Offset) error {
 
 // truncationPoint finds the first batch that ends at or after offset to. It returns the position of that batch, or the segment size if there is none,
 // and the offset after the preceding batch.
-func (s *segment) truncationPoint(f vfs.File, to kafka.Offset) (position int64, end kafka.Offset, err error) {
+func (s *segment) truncationPoint(to kafka.Offset) (position int64, end kafka.Offset, err error) {
 	if c, corrupt := s.corruptionAt(to); corrupt && c.From == to {
 		return c.Position, c.From, nil
 	}
+	f, err := s.log.Acquire()
+	if err != nil {
+		return 0, 0, err
+	}
+	defer s.log.Release()
 	position = s.size.Load()
 	h, found, err := s.seek(f, to, position, true)
 	if err != nil {
@@ -191,20 +195,15 @@ func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error)
 			return 0, err
 		}
 	}
-	f, err := s.log.Acquire()
-	if err != nil {
-		return 0, err
-	}
-	size, end, err := s.truncationPoint(f, to)
+	size, end, err := s.truncationPoint(to)
 	if err == nil { // The remaining entries get new checksums.
 		err = errors.Join(s.offsets.Verify(), s.times.Verify())
 	}
 	if errors.Is(err, index.ErrCorrupt) {
-		if err = l.derived.rebuildIndexes(s, s.size.Load()); err == nil {
-			size, end, err = s.truncationPoint(f, to)
+		if err = l.derived.rebuildIndexes(s); err == nil {
+			size, end, err = s.truncationPoint(to)
 		}
 	}
-	s.log.Release()
 	if err != nil {
 		return 0, err
 	}

@@ -64,7 +64,7 @@ func (d *derivedFiles) storeAborted(s *segment, list []AbortedTransaction, failu
 	case cause == nil: // An append has rebuilt the index, and may have added entries.
 		return nil
 	case failure == nil:
-		d.log.dir.logIndexRebuild(s.aborted.File().Name(), cause)
+		d.log.dir.logRebuild(s.aborted.File().Name(), cause)
 		d.saved = nil
 		return s.aborted.Replace(list)
 	case FaultOf(failure) == CorruptionFault:

@@ -209,3 +209,16 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
 	return done
 }
+
+// Replay applies one batch that is already in the log, and returns the result of Commit. A batch that affects no producer leaves End unchanged.
+func (s *State) Replay(v batch.View) ([]Completed, error) {
+	if !AffectedBy(v) {
+		s.EnterEpoch(v.Epoch())
+		return nil, nil
+	}
+	s.Begin(Replication)
+	if _, _, err := s.Add(v, 0); err != nil {
+		return nil, err
+	}
+	return s.Commit(v.EndOffset()), nil
+}

@@ -21,6 +21,7 @@
 package producer
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -207,7 +208,7 @@ func (s *State) Entries() []Entry {
 	for _, e := range s.producers {
 		all = append(all, *e)
 	}
-	slices.SortFunc(all, func(a, b Entry) int { return compare(a.ID, b.ID) })
+	slices.SortFunc(all, func(a, b Entry) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
@@ -283,23 +284,10 @@ func (s *State) evict() {
 		}
 	}
 	slices.SortFunc(idle, func(a, b *Entry) int {
-		if c := compare(a.TimestampMs, b.TimestampMs); c != 0 {
-			return c
-		}
-		return compare(a.ID, b.ID)
+		return cmp.Or(cmp.Compare(a.TimestampMs, b.TimestampMs), cmp.Compare(a.ID, b.ID))
 	})
 	for _, e := range idle[:MaxIdle/16] {
 		delete(s.producers, e.ID)
 		s.idle--
 	}
-}
-
-func compare[T ~int64](a, b T) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
 }

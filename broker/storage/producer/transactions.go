@@ -1,6 +1,7 @@
 package producer
 
 import (
+	"cmp"
 	"encoding/binary"
 	"slices"
 
@@ -160,5 +161,5 @@ func insert(list []transaction, t transaction) []transaction {
 }
 
 func search(list []transaction, first kafka.Offset) (int, bool) {
-	return slices.BinarySearchFunc(list, first, func(t transaction, o kafka.Offset) int { return compare(t.first, o) })
+	return slices.BinarySearchFunc(list, first, func(t transaction, o kafka.Offset) int { return cmp.Compare(t.first, o) })
 }

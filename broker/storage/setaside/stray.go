@@ -1,15 +1,16 @@
 package setaside
 
 import (
-	"encoding/binary"
 	"errors"
 	"io"
+	"math"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/importer"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
@@ -72,52 +73,22 @@ func InspectStray(fs vfs.FS, a *storage.SetAside) error {
 
 // lastBatch returns the last readable batch header of a segment. It starts at the last index entry, and at the first batch if that entry is wrong.
 func lastBatch(fs vfs.FS, dir string, base kafka.Offset) (last batchscan.Header, found bool, err error) {
-	path := fs.PathJoin(dir, logfile.Name(base, logfile.Log))
-	f, err := fs.Open(path)
-	if err != nil {
-		return last, false, err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return last, false, err
-	}
-	scan := func(position int64) (last batchscan.Header, found bool, err error) {
-		w := batchscan.Headers(f, path)
-		defer w.Release()
-		for position < info.Size() {
-			h, err := w.Next(position, info.Size())
+	scan := func(position int64) (last batchscan.Header, found bool, _ error) {
+		for h, err := range batchscan.EachInFile(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Log)), position) {
 			if err != nil {
 				return last, found, err
 			}
-			last, found, position = h, true, h.End()
+			last, found = h, true
 		}
 		return last, found, nil
 	}
-	if from := lastIndexedPosition(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Index))); from > 0 {
+	entries, _ := logfile.Read(fs, fs.PathJoin(dir, logfile.Name(base, logfile.Index))) // The index only shortens the scan.
+	if from := index.LookupIn(entries, base, math.MaxInt64).Position; from > 0 {
 		if last, found, err = scan(from); found && err == nil {
 			return last, true, nil
 		}
 	}
 	return scan(0)
-}
-
-// lastIndexedPosition returns the file position in the last entry of an offset index, or 0 if it cannot be read.
-func lastIndexedPosition(fs vfs.FS, path string) int64 {
-	f, err := fs.Open(path)
-	if err != nil {
-		return 0
-	}
-	defer f.Close()
-	var position [4]byte
-	info, err := f.Stat()
-	if err != nil || info.Size() < int64(len(position)) {
-		return 0
-	}
-	if _, err := f.ReadAt(position[:], info.Size()-int64(len(position))); err != nil {
-		return 0
-	}
-	return int64(binary.BigEndian.Uint32(position[:]))
 }
 
 // ReadStray returns up to maxBytes of the concatenated segments in dir, starting at a byte position. The result may end inside a batch, and is empty only
@@ -164,30 +135,22 @@ func MeasureStrayPrefix(fs vfs.FS, dir string, end kafka.Offset) (p deletion.Str
 
 // measureSegment adds one segment to p. A batch without a timestamp counts as written at the file's modification time.
 func measureSegment(fs vfs.FS, path string, end kafka.Offset, p *deletion.StrayPrefix) error {
-	f, err := fs.Open(path)
+	info, err := fs.Stat(path)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	w := batchscan.Headers(f, path)
-	defer w.Release()
-	for position := int64(0); position < info.Size(); {
-		h, err := w.Next(position, info.Size())
+	for h, err := range batchscan.EachInFile(fs, path, 0) {
 		if err != nil {
 			return err
 		}
 		if h.Base >= end {
-			p.LaterBytes += info.Size() - position
+			p.LaterBytes += info.Size() - h.Position
 			break
 		}
 		if h.MaxTimestamp < 0 {
 			h.MaxTimestamp = info.ModTime().UnixMilli()
 		}
-		p.WrittenMs, position = max(p.WrittenMs, h.MaxTimestamp), h.End()
+		p.WrittenMs = max(p.WrittenMs, h.MaxTimestamp)
 	}
 	return nil
 }

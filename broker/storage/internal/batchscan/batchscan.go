@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"iter"
 	"math"
 	"sync"
 
@@ -57,6 +58,38 @@ func Headers(f vfs.File, path string) *Scanner {
 	s := scanners.Get().(*Scanner)
 	s.f, s.path, s.n, s.chunk = f, path, 0, firstChunk
 	return s
+}
+
+// Each returns the unverified headers of the batches from a position up to limit. It ends after an error.
+func Each(f vfs.File, path string, position, limit int64) iter.Seq2[Header, error] {
+	return func(yield func(Header, error) bool) {
+		s := Headers(f, path)
+		defer s.Release()
+		for at := position; at < limit; {
+			h, err := s.Next(at, limit)
+			if !yield(h, err) || err != nil {
+				return
+			}
+			at = h.End()
+		}
+	}
+}
+
+// EachInFile is like Each up to the end of a file, which it opens only for reading.
+func EachInFile(fs vfs.FS, path string, position int64) iter.Seq2[Header, error] {
+	return func(yield func(Header, error) bool) {
+		f, err := fs.Open(path)
+		if err != nil {
+			yield(Header{}, err)
+			return
+		}
+		defer f.Close()
+		if info, err := f.Stat(); err != nil {
+			yield(Header{}, err)
+		} else {
+			Each(f, path, position, info.Size())(yield)
+		}
+	}
 }
 
 // Batches returns a Scanner for reading entire batches of f. It is not pooled, so the caller must not call Release.
