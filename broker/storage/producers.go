@@ -148,6 +148,7 @@ func (p *Producers) validate(records []byte, o AppendOptions) (earlier producer.
 func (p *Producers) commit(s *segment, r appendSummary) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	defer p.keepCopy(s, s.size.Load()+r.size, r.last+1, p.log.HighWatermark())
 	defer p.state.EnterEpoch(r.epoch) // The last batches may have no producer ID.
 	if !r.hasProducerID {
 		if p.known() {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
@@ -13,7 +14,7 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// The producer state is rebuilt from the latest snapshot at or before an offset and the batch headers after that snapshot.
+// The producer state is rebuilt from the latest snapshot at or before an offset and the verified batches after that snapshot.
 // The functions in this file run while the log is being opened, or with Log.appending held.
 
 // rewind rebuilds the producer state as of offset end.
@@ -24,12 +25,14 @@ func (p *Producers) rewind(end kafka.Offset) error {
 	return p.load(end)
 }
 
-// loadSnapshot loads the latest snapshot at or before offset until, and returns the snapshot's offset. It deletes corrupt snapshots. If there is no
+// loadSnapshot loads the latest copy or snapshot at or before offset until, and returns its offset. It deletes corrupt snapshots. If there is no
 // snapshot, the state starts empty at the base offset of the first segment.
 func (p *Producers) loadSnapshot(until kafka.Offset) (kafka.Offset, error) {
 	l := p.log
-	for i := len(l.snapshots.offsets) - 1; i >= 0; i-- {
-		at := l.snapshots.offsets[i]
+	if at, found := p.loadCopy(until); found {
+		return at, nil
+	}
+	for _, at := range slices.Backward(l.snapshots.offsets) {
 		if at > until {
 			continue
 		}
@@ -105,9 +108,6 @@ func (p *Producers) load(to kafka.Offset) error {
 	return nil
 }
 
-// maxVerifiedOnTruncation is the size up to which a truncation checks the CRCs of all batches that it replays.
-const maxVerifiedOnTruncation = 16 << 20
-
 func (p *Producers) replaySegment(s *segment, from, to kafka.Offset) error {
 	f, err := s.log.Acquire()
 	if err != nil {
@@ -125,9 +125,7 @@ func (p *Producers) replaySegment(s *segment, from, to kafka.Offset) error {
 	if err != nil || !found {
 		return err
 	}
-	// A truncation replays the active segment during a leader change, and cannot wait for all of it to be read. Any other replay replaces a snapshot.
-	verify := !p.log.EverTruncated() || s != p.log.active() || !p.known() || limit-h.Position <= maxVerifiedOnTruncation
-	return s.eachBatch(h.Position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error { return p.fold(s, w, h) })
+	return s.eachBatch(h.Position, from, to, true, func(w *batchscan.Scanner, h batchscan.Header) error { return p.fold(s, w, h) })
 }
 
 // fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.

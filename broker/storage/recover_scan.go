@@ -98,6 +98,7 @@ func (r *recoveryScan) step() error {
 			return err
 		}
 		r.aborted = append(r.aborted, abortedOf(ended)...)
+		l.producers.keepCopy(r.s, h.End(), h.Last+1, l.options.HighWatermark)
 	}
 	l.deriveEpoch(h.Epoch, r.after, h.Base)
 	r.w.Cursor, r.end, r.after, r.epoch = h.After(), h.Last+1, h.Last+1, h.Epoch

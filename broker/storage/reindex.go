@@ -101,6 +101,7 @@ func (s *segment) truncate(size int64) error {
 	if err := s.log.Truncate(size); err != nil {
 		return err
 	}
+	s.copies = slices.DeleteFunc(s.copies, func(c stateCopy) bool { return c.position > size })
 	s.reserved = 0
 	s.size.Store(size)
 	s.synced.Store(-1)

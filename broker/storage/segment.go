@@ -57,6 +57,7 @@ type segment struct {
 	unindexed    error           // like unread, and the indexes also lack the batches after the corruption
 	modified     int64           // time of the last append in milliseconds
 	reserved     int64           // known end of the preallocated space; see reserve
+	copies       []stateCopy     // oldest first; empty once the segment is sealed
 
 	// damage is the copy-on-write list of known corrupt ranges. surveyed is true once a repair has examined the whole segment.
 	damage   atomic.Pointer[[]Corruption]
@@ -222,6 +223,7 @@ func (l *Log) firstWritten(s *segment) (int64, error) {
 // seal finalizes the indexes of a segment that receives no more appends. It does nothing if the segment has no file.
 func (s *segment) seal() error {
 	s.recent.Clear()
+	s.copies = nil
 	if s.prepare != nil {
 		return nil
 	}
