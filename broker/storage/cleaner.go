@@ -214,8 +214,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 	}
 	defer s.log.Release()
 	state := c.l.lockedStateOf(s)
-	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: state.bytes, End: state.end, Dense: true, SparseEnd: c.l.gaps.SparseEnd()}
-	w := batchscan.Walk(file, batchscan.Cursor{Position: position, Offset: s.base})
+	w := batchscan.Walk(c.l.gaps.describe(s, f, state.bytes, state.end), batchscan.Cursor{Position: position, Offset: s.base})
 	defer w.Release()
 	for paid := position; w.Position < w.Size; {
 		if w.Position >= paid {

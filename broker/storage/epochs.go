@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
 	"kvorum/protocol/batch"
@@ -53,6 +54,13 @@ func (e *LeaderEpochs) At(at kafka.Offset) kafka.LeaderEpoch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.starts.ForOffset(at)
+}
+
+// Span implements batchscan.Epochs.
+func (e *LeaderEpochs) Span(at kafka.Offset) (kafka.LeaderEpoch, kafka.Offset) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.starts.End(e.starts.ForOffset(at), batchscan.NoEnd)
 }
 
 // End implements OffsetForLeaderEpoch. It returns the largest epoch that does not exceed the requested one, and its end offset, or NoEpoch and

@@ -3,7 +3,10 @@ package storage
 import (
 	"sync/atomic"
 
+	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 )
@@ -93,4 +96,38 @@ func (g *Gaps) checkRead(s *segment, from, to kafka.Offset) error {
 	}
 	c, _ := s.corruptionAt(from)
 	return c.Err
+}
+
+// describe returns what a Walker needs to verify the batches of a segment, up to a size and an end offset.
+func (g *Gaps) describe(s *segment, f vfs.File, size int64, end kafka.Offset) batchscan.Segment {
+	file := batchscan.Segment{File: f, Path: s.log.Name(), Size: size, End: end, Dense: true, SparseEnd: g.SparseEnd()}
+	if s.base < kafka.Offset(g.end.Load()) && s.offsets.Sum() != index.NoSum { // Without legal gaps, a wrong base offset contradicts a neighbor.
+		file.Misplaced = (&indexCursor{segment: s, sparseEnd: file.SparseEnd}).misplaced
+	}
+	return file
+}
+
+// indexCursor compares batches, in ascending order, with their entries in an offset index that has a checksum.
+type indexCursor struct {
+	segment   *segment
+	sparseEnd kafka.Offset
+	entries   []index.OffsetEntry
+	done      bool
+}
+
+func (c *indexCursor) misplaced(h batchscan.Header) bool {
+	for len(c.entries) > 0 && c.entries[0].Position < h.Position {
+		c.entries = c.entries[1:]
+	}
+	if len(c.entries) == 0 && !c.done {
+		c.entries = c.segment.offsets.From(h.Position)
+		c.done = len(c.entries) == 0 || h.Base > c.sparseEnd
+	}
+	if len(c.entries) == 0 || c.entries[0].Position != h.Position {
+		return false
+	}
+	for found := true; found && h.Last < c.entries[0].Last; { // Apache Kafka 3.x stores the position of an append's first batch with the offset of its last one.
+		h, found = c.segment.headerAt(h.End())
+	}
+	return h.Last != c.entries[0].Last && c.segment.offsets.Verify() == nil
 }

@@ -82,13 +82,14 @@ func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruptio
 		}
 		defer s.log.Release()
 	}
-	file := batchscan.Segment{File: e.file, Path: s.log.Name(), Size: s.bytes, End: s.end, Indexed: s.indexed}
+	file := cs.log.gaps.describe(s.segment, e.file, s.bytes, s.end)
+	file.Dense, file.Indexed = false, s.indexed // checkGap records a gap without rejecting the batch after it.
 	sparseEnd := batchscan.NoEnd
 	if cs.log.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
 		file.Epochs = &cs.log.epochs
 	}
 	if cs.log.gaps.known.Load() {
-		sparseEnd = cs.log.gaps.SparseEnd()
+		sparseEnd = file.SparseEnd
 	}
 	if e.start == nil {
 		e.start = new(s.boundaryBefore(file, e.from))
@@ -154,6 +155,7 @@ func (s *segment) indexedBeyond(size int64) []kafka.Offset {
 
 // boundaryBefore returns the start of an intact, indexed batch that ends before an offset, or the start of the segment.
 func (s *segment) boundaryBefore(file batchscan.Segment, at kafka.Offset) batchscan.Cursor {
+	file.Misplaced = nil // This search goes backward, and makes the same comparison.
 	for at > s.base {
 		entry, err := s.offsets.Lookup(at - 1)
 		if err != nil || entry.Position == 0 || entry.Last >= at {

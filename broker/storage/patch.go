@@ -119,7 +119,7 @@ func until(ctx context.Context) func(batchscan.Header, batch.View) error {
 
 // fillFrom fills the patch from the segment's own file if the whole range is intact there.
 func (p *Patch) fillFrom(f vfs.File) {
-	file := batchscan.Segment{File: f, Path: p.File, Size: p.after().Position, End: p.To, Dense: true, SparseEnd: p.repair.l.gaps.SparseEnd()}
+	file := p.repair.l.gaps.describe(p.repair.old.segment, f, p.after().Position, p.To)
 	w := batchscan.Walk(file, batchscan.Cursor{Position: p.Position, Offset: p.From})
 	defer w.Release()
 	for w.Position < w.Size {

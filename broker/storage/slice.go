@@ -110,9 +110,8 @@ func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
 
 // eachRun passes the batches to use, several at a time, up to the first corrupt one.
 func (s Slice) eachRun(use func([]byte) error) error {
-	file := batchscan.Segment{
-		File: s.f, Path: s.segment.log.Name(), Size: s.limit, End: s.end, Epochs: &s.log.epochs, Dense: true, SparseEnd: s.log.gaps.SparseEnd(),
-	}
+	file := s.log.gaps.describe(s.segment, s.f, s.limit, s.end)
+	file.Epochs = &s.log.epochs
 	w := batchscan.Walk(file, batchscan.Cursor{Position: s.position, Offset: s.Base})
 	defer w.Release()
 	for stop := s.position + s.length; w.Position < stop; {

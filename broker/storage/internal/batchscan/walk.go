@@ -16,8 +16,8 @@ const NoEnd = kafka.Offset(math.MaxInt64)
 
 // Epochs is the leader epoch history of a log.
 type Epochs interface {
-	At(kafka.Offset) kafka.LeaderEpoch
-	Latest() kafka.LeaderEpoch
+	// Span returns the leader epoch at an offset, and the offset at which the next epoch starts, or NoEnd.
+	Span(kafka.Offset) (kafka.LeaderEpoch, kafka.Offset)
 }
 
 // Segment is a segment file, and what its log knows about the batches in it.
@@ -34,6 +34,8 @@ type Segment struct {
 	Epochs Epochs
 	// Indexed reports whether the offset index or a checkpoint confirms a batch. It may be nil.
 	Indexed func(Header) bool
+	// Misplaced reports whether the offset index contradicts a batch. It may be nil.
+	Misplaced func(Header) bool
 }
 
 // Cursor is a boundary between two batches.
@@ -43,12 +45,15 @@ type Cursor struct {
 	Offset kafka.Offset
 }
 
-// Walker verifies consecutive batches. The CRC covers neither the base offset nor the leader epoch, so it compares those with the neighboring batches.
+// Walker verifies consecutive batches. The CRC covers neither the base offset nor the leader epoch, so it compares those with the neighboring batches, the
+// offset index and the leader epoch history.
 type Walker struct {
 	Segment
 	Cursor
 	scan  *Scanner
 	epoch kafka.LeaderEpoch // of the previous batch, or NoEpoch
+	// epochEnd is the offset up to which later batches of that epoch need no lookup in the history.
+	epochEnd kafka.Offset
 }
 
 const (
@@ -103,8 +108,10 @@ func (w *Walker) next(limit int64) (Header, batch.View, error) {
 		err = BeyondEnd(w.Path, h, w.End)
 	case w.Dense && h.Base > max(w.Offset, w.SparseEnd):
 		err = s.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, but nothing explains the gap after offset %d", h.Base, w.Offset-1)
-	case h.Epoch != w.epoch && w.hasWrongEpoch(h):
-		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, expected %d", h.Epoch, w.Epochs.At(h.Base))
+	case w.Misplaced != nil && w.Misplaced(h):
+		err = s.BadBatch(h.Position, batch.ErrCorrupt, "last offset %d, which contradicts the offset index", h.Last)
+	case (h.Epoch != w.epoch || h.Base >= w.epochEnd) && w.hasWrongEpoch(h):
+		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, which contradicts the leader epoch checkpoint at offset %d", h.Epoch, h.Base)
 	case h.Size > maxBuffered:
 		err = s.CheckCRC(h)
 	}
@@ -127,23 +134,21 @@ func BeyondEnd(path string, h Header, end kafka.Offset) error {
 	return Errorf(path, h.Position, batch.ErrCorrupt, "last offset %d, but the segment ends before offset %d", h.Last, end)
 }
 
-// hasWrongEpoch reports whether a batch contradicts the log's leader epoch history although the next batch does not. The history of a log from another
-// program may lack epochs, so a higher epoch must also be out of order.
+// hasWrongEpoch reports whether a batch contradicts the log's leader epoch history although the next batch does not. If several batches contradict it, the
+// history is at fault, so the later batches of their epoch are accepted too.
 func (w *Walker) hasWrongEpoch(h Header) bool {
 	if w.Epochs == nil || h.Epoch == kafka.NoEpoch {
 		return false
 	}
-	known := w.Epochs.At(h.Base)
-	if known == h.Epoch || known == kafka.NoEpoch {
-		return false
-	}
-	highest := w.Epochs.Latest()
-	if next, ok := w.scan.peek(h.End(), w.Size); ok {
-		if highest = next.Epoch; highest != w.Epochs.At(next.Base) {
-			return false
+	known, end := w.Epochs.Span(h.Base)
+	if known != h.Epoch && known != kafka.NoEpoch {
+		next, ok := w.scan.peek(h.End(), w.Size)
+		if following, _ := w.Epochs.Span(next.Base); !ok || next.Epoch == following {
+			return true
 		}
 	}
-	return h.Epoch < known || h.Epoch > highest
+	w.epochEnd = end
+	return false
 }
 
 // Skip advances past the batch that Next has rejected, to the next intact batch or to the end of the segment.

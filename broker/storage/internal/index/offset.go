@@ -3,6 +3,7 @@ package index
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/internal/kafka"
@@ -78,6 +79,31 @@ func (x *Offset) Add(last kafka.Offset, position int64) error {
 
 // Truncate removes the entries at or after a position.
 func (x *Offset) Truncate(position int64) error { return x.truncateAbove(columnPosition, position-1) }
+
+// From returns some consecutive entries, starting with the first one at or after a position. It returns none if there are none, or if they cannot be read.
+func (x *Offset) From(position int64) (found []OffsetEntry) {
+	const perRead = 64
+	i, _, err := x.floor(columnPosition, position-1)
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	var data []byte
+	switch i++; {
+	case err != nil || i >= x.count():
+	case i >= x.stored:
+		data = x.tail[(i-x.stored)*x.width:]
+	default:
+		if f, err := x.file.Acquire(); err == nil {
+			defer x.file.Release()
+			if data = make([]byte, min(perRead, x.stored-i)*x.width); x.read(f, i, data) != nil {
+				return nil
+			}
+		}
+	}
+	for e := range slices.Chunk(data[:min(len(data), perRead*x.width)], x.width) {
+		found = append(found, DecodeOffsetEntry(e, x.base))
+	}
+	return found
+}
 
 // HasEntryAfter reports whether the index has a readable entry beyond position, which shows that indexing did not stop there.
 func (x *Offset) HasEntryAfter(position int64) bool {
