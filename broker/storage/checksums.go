@@ -84,11 +84,37 @@ func (d *derivedFiles) noteFlush(w pendingWork) error {
 	for _, s := range w.segments {
 		s.unnamed = false
 	}
+	if err := d.saveManifest(false); err != nil { // The sealed sizes must precede the removal of the markers.
+		return err
+	}
 	l.rollMarkers.remove(func(at kafka.Offset) bool { return slices.Contains(w.rollMarkers, at) })
+	return l.dir.save()
+}
+
+// beginReplacement durably records that segment s is about to replace the segments from its base offset up to end. The caller must hold Log.flushing until
+// its deferred call of abandonReplacement.
+func (d *derivedFiles) beginReplacement(s *segment, end kafka.Offset) error {
+	dir := d.log.dir
+	dir.manifest.BeginReplacement(manifest.Replacement{Base: s.base, End: end, Size: s.size.Load()})
+	dir.manifest.DeleteClosed()
+	return dir.commitRemovals()
+}
+
+// abandonReplacement withdraws a replacement that has not ended. If the log has gone offline, the files may have changed, and the next Open decides.
+func (d *derivedFiles) abandonReplacement() {
+	if d.log.check() == nil {
+		d.log.dir.manifest.EndReplacement(false)
+	}
+}
+
+// endReplacement records the new segment once its name is durable. Log.flushing and Log.appending must be held.
+func (d *derivedFiles) endReplacement() error {
+	d.log.dir.manifest.EndReplacement(true)
+	d.log.RequestFlush()
 	return d.saveManifest(false)
 }
 
-// unrecord durably removes the checksums of segments from the manifest. It must return before their files are truncated or replaced. Log.flushing must be held
+// unrecord durably removes the checksums of segments from the manifest. It must return before their files are truncated or removed. Log.flushing must be held
 // until then.
 func (d *derivedFiles) unrecord(segments []*segment) error {
 	dir := d.log.dir

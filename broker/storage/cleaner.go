@@ -282,7 +282,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 		}
 	}
 	if err == nil {
-		err = cleaned.finish()
+		err = errors.Join(cleaned.indexLastBatch(), cleaned.finish())
 	}
 	if err != nil {
 		return nil, errors.Join(err, cleaned.remove())
@@ -334,6 +334,20 @@ func (c *cleaning) write(ctx context.Context, to *segment) error {
 	return nil
 }
 
+// indexLastBatch gives the last batch of a compacted segment an index entry. A gap may follow that batch, so nothing else confirms its offset, or tells the
+// file from an earlier version of the same size.
+func (s *segment) indexLastBatch() error {
+	end, err := s.endBefore(s.size.Load())
+	if err != nil {
+		return err
+	}
+	h, _, err := s.find(end - 1)
+	if err != nil || h.Position == 0 || s.indexed(h) {
+		return err
+	}
+	return s.offsets.Add(h.Last, h.Position)
+}
+
 // finish makes a rewritten segment durable.
 func (s *segment) finish() error {
 	if err := s.seal(); err != nil {
@@ -363,12 +377,8 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 	if err := c.beginPurge(purgedEnd); err != nil {
 		return nil, errors.Join(err, cleaned.remove())
 	}
-	replaced := group
-	if cleaned.size.Load() > 0 { // The new segment takes the name of the first one. Empty segments are not listed.
-		replaced = group[1:]
-	}
-	l.dir.unlist(replaced...)
-	if err := l.derived.unrecord(group); err != nil {
+	defer l.derived.abandonReplacement()
+	if err := l.derived.beginReplacement(cleaned, l.lockedStateOf(group[len(group)-1]).end); err != nil {
 		if vfs.SyncFailed(err) {
 			err = l.fail(err)
 		}
@@ -402,8 +412,7 @@ func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offs
 		err = l.dir.Sync()
 	}
 	if err == nil {
-		err = errors.Join(l.snapshots.drop(cleaned.base+1, next[at+1].base), l.derived.saveManifest(false))
-		l.RequestFlush() // The flush makes the recorded size durable.
+		err = errors.Join(l.snapshots.drop(cleaned.base+1, next[at+1].base), l.derived.endReplacement())
 	}
 	if err != nil {
 		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))

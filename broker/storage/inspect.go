@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -130,7 +131,7 @@ func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruptio
 		}
 	}
 	if w.Position >= s.bytes && s.end != batchscan.NoEnd {
-		checkGap(w.Cursor, s.end, slices.Concat(e.missing, s.indexedBeyond(s.bytes)))
+		checkGap(w.Cursor, s.end, slices.Concat(e.missing, s.indexedIn(w.Offset, s.end)))
 		w.Offset = s.end
 	}
 	if e.reached != nil {
@@ -145,12 +146,18 @@ func (s *segment) indexed(h batchscan.Header) bool {
 	return err == nil && entry.Last == h.Last && entry.Position == h.Position
 }
 
-// indexedBeyond returns the last offset in the offset index if its batch lies beyond the given size, which suggests that the file was truncated.
-func (s *segment) indexedBeyond(size int64) []kafka.Offset {
-	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && last.Position > 0 && last.Position >= size && s.offsets.Verify() == nil {
-		return []kafka.Offset{last.Last}
+// indexedIn returns the last offsets of the intact indexes that lie in the range [from, to). A file that lacks their batches is truncated or an earlier version.
+func (s *segment) indexedIn(from, to kafka.Offset) (found []kafka.Offset) {
+	if from >= to {
+		return nil
 	}
-	return nil
+	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && from <= last.Last && last.Last < to && s.offsets.Verify() == nil {
+		found = append(found, last.Last)
+	}
+	if last, err := s.times.Max(); err == nil && from <= last.Offset && last.Offset < to && s.times.Sum() != index.NoSum && s.times.Verify() == nil {
+		found = append(found, last.Offset)
+	}
+	return found
 }
 
 // boundaryBefore returns the start of an intact, indexed batch that ends before an offset, or the start of the segment.

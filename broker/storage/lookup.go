@@ -174,7 +174,12 @@ func (s *segment) fit(f vfs.File, first batchscan.Header, maxBytes, limit int64)
 }
 
 // endBefore returns the offset after the last batch that precedes position. position must be a batch boundary.
-func (s *segment) endBefore(f vfs.File, position int64) (kafka.Offset, error) {
+func (s *segment) endBefore(position int64) (kafka.Offset, error) {
+	f, err := s.log.Acquire()
+	if err != nil {
+		return 0, err
+	}
+	defer s.log.Release()
 	from, err := s.offsets.Before(position - 1)
 	if err != nil {
 		return 0, err

@@ -110,14 +110,15 @@ func TestSegmentsThatAPowerLossBringsBackAreRemovedAgain(t *testing.T) {
 	}
 }
 
-// Recovery retains a listed segment alongside the swap that replaces it, so the manifest must be written first, even after an earlier write has failed.
-func TestMergedSegmentsAreUnlistedBeforeTheSwap(t *testing.T) {
+// Recovery takes the range of a swap from the manifest, so the manifest must be written first, even after an earlier write has failed.
+func TestReplacementIsRecordedBeforeTheSwap(t *testing.T) {
 	mem, full, swaps := pebblevfs.NewCrashableMem(), false, 0
 	l := listedLog(t, errorfs.Wrap(fullDisk(mem, &full, true), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, logfile.Log+logfile.Cleaned) {
 			swaps++
-			if m := storedManifest(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/orders-3"); m.Has(manifest.Listed, 2) || m.SparseEnd() != 6 {
-				t.Errorf("before the swap, the manifest lists %v and explains the gaps up to offset %d", m.All(manifest.Listed), m.SparseEnd())
+			m := storedManifest(t, mem.CrashClone(pebblevfs.CrashCloneCfg{}), "/orders-3")
+			if r, _ := m.Replacement(); r.End != 6 || m.SparseEnd() != 6 {
+				t.Errorf("before the swap, the manifest has the replacement %+v and explains the gaps up to offset %d", r, m.SparseEnd())
 			}
 		}
 		return nil

@@ -24,8 +24,8 @@ func Open(o Options) (*Log, error) {
 		l.adoptGaps,
 		l.verify,
 		l.restoreCorruptions,
+		l.flushRecovered, // Only a flushed segment gets a sealed size.
 		l.reconcileManifest,
-		l.flushRecovered,
 		l.ownManifest,
 		l.fenceCorruption,
 		l.flushTruncation,

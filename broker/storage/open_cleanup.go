@@ -46,10 +46,23 @@ func (l *loader) completeInterruptedOps() ([]string, error) {
 	if names, err = l.list(); err != nil {
 		return nil, err
 	}
+	l.dir.manifest.EndReplacement(l.wasReplaced(names))
 	if names, err = l.removeOrphans(names); err != nil || l.options.Clean && slices.Equal(names, found) {
 		return names, err
 	}
-	return names, l.dir.Sync()
+	return names, l.dir.Sync() // It precedes the next write of the manifest.
+}
+
+// wasReplaced reports whether the manifest's replacement has taken place, because the merged segments are gone or the file has its new size. Otherwise the
+// files must still match their old entries.
+func (l *loader) wasReplaced(names []string) bool {
+	r, ok := l.dir.manifest.Replacement()
+	merged := func(base kafka.Offset) bool { return r.Base < base && base < r.End }
+	if !ok || slices.ContainsFunc(logfile.Offsets(names, logfile.Log), merged) {
+		return false
+	}
+	info, err := l.dir.FS.Stat(l.dir.At(logfile.Name(r.Base, logfile.Log)))
+	return err == nil && info.Size() == r.Size || slices.ContainsFunc(l.dir.manifest.All(manifest.Listed), merged)
 }
 
 // list returns the sorted names of the directory's files.
@@ -152,19 +165,11 @@ func isTemporary(name string) bool {
 
 // finishSwap removes the segments that the .swap files replace, and then removes the .swap suffix.
 func (l *loader) finishSwap(names, swaps []string) error {
-	first, end, listed := kafka.Offset(math.MaxInt64), kafka.Offset(0), l.dir.manifest.All(manifest.Listed)
-	for _, name := range swaps {
-		base, suffix, _ := logfile.Parse(name)
-		if suffix != logfile.Log+logfile.Swap {
-			continue
-		}
-		next := base // Only the last batch counts, because no checksum covers the offsets.
-		if err := l.eachHeader(name, func(h batchscan.Header) { next = h.Last + 1 }); err != nil {
+	first, end := kafka.Offset(math.MaxInt64), kafka.Offset(0)
+	for _, base := range logfile.Offsets(swaps, logfile.Log+logfile.Swap) {
+		next, err := l.swapEnd(base)
+		if err != nil {
 			return err
-		}
-		// The last offset can be wrong too. A rewrite unlists the later segments that it replaces before it creates a .swap file, so a listed one must stay.
-		if i, _ := slices.BinarySearch(listed, base+1); i < len(listed) {
-			next = min(next, listed[i])
 		}
 		first, end = min(first, base), max(end, next)
 	}
@@ -183,6 +188,21 @@ func (l *loader) finishSwap(names, swaps []string) error {
 		}
 	}
 	return nil
+}
+
+// swapEnd returns the offset up to which the .log.swap file at a base offset replaces the segments. Only another program's swap has to be read for that.
+func (l *loader) swapEnd(base kafka.Offset) (kafka.Offset, error) {
+	if r, ok := l.dir.manifest.Replacement(); ok && r.Base == base {
+		return r.End, nil
+	}
+	end := base // Only the last batch counts, because no checksum covers the offsets.
+	err := l.eachHeader(logfile.Name(base, logfile.Log+logfile.Swap), func(h batchscan.Header) { end = h.Last + 1 })
+	// The last offset can be wrong too. Release 0.10.0 unlists the later segments that it replaces before it creates a .swap file, so a listed one must stay.
+	listed := l.dir.manifest.All(manifest.Listed)
+	if i, _ := slices.BinarySearch(listed, base+1); i < len(listed) {
+		end = min(end, listed[i])
+	}
+	return end, err
 }
 
 // eachHeader calls visit for each batch of a segment file. It returns an error at the first invalid header.

@@ -12,7 +12,6 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
-	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -157,20 +156,14 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	if !l.current(r.old) || old.size.Load() != r.old.bytes || !unchanged {
 		return ErrRewriteAborted
 	}
-	var err error
-	if !old.foreign.Load() { // Otherwise, the recorded size is the only evidence against the file, and must outlive it.
-		err = l.derived.unrecord([]*segment{old})
-	}
+	defer l.derived.abandonReplacement()
+	err := l.derived.beginReplacement(s, r.old.end)
 	for _, c := range s.corruptions() {
 		err = errors.Join(err, l.corruptions.mark(c))
 	}
 	err = errors.Join(err, r.inheritCompaction(nowMs))
 	if purgedEnd > 0 {
 		err = errors.Join(err, l.deletions.setPurge(l.deletions.current().Purge.Complete(purgedEnd, l.deletions.purgeSalt(nowMs))))
-	}
-	if s.size.Load() == 0 {
-		l.dir.manifest.Remove(manifest.Listed, old.base)
-		err = errors.Join(err, l.dir.commitRemovals())
 	}
 	if err != nil && !vfs.SyncFailed(err) {
 		return err
@@ -181,7 +174,6 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 	if err != nil {
 		return l.fail(fmt.Errorf("swap in repaired segment: %w", err))
 	}
-	l.RequestFlush() // The flush makes the recorded size durable.
 	return nil
 }
 
@@ -210,14 +202,11 @@ func (r *SegmentRepair) replace(s *segment) error {
 			err = l.dir.Sync()
 		}
 	}
-	if err == nil && old.foreign.Load() {
-		err = l.derived.unrecord([]*segment{old})
-	}
 	if err != nil {
 		return err
 	}
 	for _, later := range next { // Their rebuilds may have failed on the corrupt batches.
 		later.aborted.MarkLost(nil)
 	}
-	return errors.Join(l.corruptions.dropMarkers(), l.derived.saveManifest(false))
+	return errors.Join(l.derived.endReplacement(), l.corruptions.dropMarkers())
 }

@@ -145,8 +145,7 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 // checkEnd returns an error if records are known to belong after the last batch of an inactive segment, which ends at or before offset at. The next
 // segment starts at offset end.
 func (l *Log) checkEnd(s *segment, at, end kafka.Offset) error {
-	size := s.size.Load()
-	if s.offsets.HasEntryAfter(size - 1) {
+	if len(s.indexedIn(at, end)) > 0 {
 		if _, err := l.corruptions.inspect(s, examination{from: at}); err != nil {
 			return err
 		}

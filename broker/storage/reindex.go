@@ -31,7 +31,7 @@ func (d *derivedFiles) rebuildIndexes(s *segment) error {
 	l := d.log
 	state := l.stateOf(s)
 	d.saved = nil
-	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedBeyond(state.bytes)}
+	e := examination{from: s.base, bytes: wholeSegment, missing: s.indexedIn(s.base, state.end)}
 	if err := s.reset(); err != nil {
 		return err
 	}

@@ -10,13 +10,17 @@ import (
 // in the manifest. Recovery ends the log at a segment that does not reach that offset. The next Flush deletes the marker, and compaction starts
 // with a Flush.
 
-// markRoll creates the marker for a segment that is about to be followed by a new one. The marker is durable before the new segment exists.
-// l.appending must be held.
+// markRoll creates the marker for a segment that is about to be followed by a new one, or records its size if it is flushed already. Either is durable before
+// the new segment exists. l.appending must be held.
 func (l *Log) markRoll(old *segment) error {
-	if old.synced.Load() >= old.size.Load() {
+	switch size := old.size.Load(); {
+	case old.synced.Load() < size:
+		l.rollMarkers.add(l.LogEnd())
+	case size > 0 && l.LogEnd() <= l.gaps.SparseEnd(): // Otherwise, the gap would reveal missing batches.
+		old.recorded = new(l.dir.manifest.SetSealedSize(old.base, size))
+	default:
 		return nil
 	}
-	l.rollMarkers.add(l.LogEnd())
 	if err := l.dir.commit(); !vfs.Exhausted(err) {
 		return err
 	}

@@ -77,12 +77,7 @@ func (s *segment) openSize() (int64, error) {
 
 // matchesIndex reports whether the last batches before a position are where the offset index expects them.
 func (s *segment) matchesIndex(position int64) bool {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return false
-	}
-	defer s.log.Release()
-	_, err = s.endBefore(f, position)
+	_, err := s.endBefore(position)
 	return err == nil
 }
 

@@ -69,6 +69,7 @@ func CheckStraySegments(fs vfs.FS, dir string) error {
 	if origin, _ := m.Origin(); origin == manifest.Lost {
 		return fmt.Errorf("%s may be incomplete: its %s was lost or corrupt; remove that file to accept the segments as they are", dir, sidecar.Manifest.Name)
 	}
+	m.IgnoreReplaced()
 	bases := logfile.Offsets(names, logfile.Log)
 	if len(bases) == 0 { // An earlier release listed no single segment, and retained the checksums of deleted ones.
 		bases = m.Described(logfile.Log)

@@ -167,20 +167,15 @@ func (s *segment) truncationPoint(to kafka.Offset) (position int64, end kafka.Of
 	if c, corrupt := s.corruptionAt(to); corrupt && c.From == to {
 		return c.Position, c.From, nil
 	}
-	f, err := s.log.Acquire()
-	if err != nil {
-		return 0, 0, err
-	}
-	defer s.log.Release()
 	position = s.size.Load()
-	h, found, err := s.seek(f, to, position, true)
+	h, found, err := s.find(to)
 	if err != nil {
 		return 0, 0, err
 	}
 	if found {
 		position = h.Position
 	}
-	end, err = s.endBefore(f, position)
+	end, err = s.endBefore(position)
 	return position, end, err
 }
 

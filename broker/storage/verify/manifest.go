@@ -111,7 +111,11 @@ func (d *LogDir) newVerifier(dir string, recoveryPoint kafka.Offset) (*verifier,
 		FS: d.fs, Dir: dir, Names: names, Expected: expected, Clean: recoveryPoint == math.MaxInt64, Flushed: recoveryPoint > 0,
 		Visited: d.journal.Outdates(names),
 	})
-	return &verifier{logDir: d, fs: d.fs, dir: dir, manifest: m, recoveryPoint: recoveryPoint, open: map[kafka.ProducerID]bool{}}, names, err
+	if err != nil {
+		return nil, nil, err
+	}
+	m.IgnoreReplaced()
+	return &verifier{logDir: d, fs: d.fs, dir: dir, manifest: m, recoveryPoint: recoveryPoint, open: map[kafka.ProducerID]bool{}}, names, nil
 }
 
 // stillTrue reports whether a condition also holds for the current manifest. A running broker may have changed the files since the manifest was read.
