@@ -52,16 +52,11 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 }
 
 func (s *segment) locate(at kafka.Offset) (Location, bool, error) {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return Location{}, false, err
-	}
-	defer s.log.Release()
 	from, err := s.offsets.Lookup(at)
 	if err != nil {
 		return Location{}, false, err
 	}
-	h, found, err := s.seek(f, at, s.size.Load(), true)
+	h, found, err := s.find(at)
 	if err != nil || !found {
 		return Location{}, false, err
 	}

@@ -14,26 +14,20 @@ func (d *Deletions) InheritCompaction(source deletion.Compaction, awaited deleti
 	if max(source.End, d.state.Load().Compaction.End) <= l.LogEnd() {
 		return nil
 	}
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	if err := l.check(); err != nil {
-		return err
-	}
-	s, end := d.current(), l.LogEnd()
-	old := s.Compaction
-	if old.Awaits(source, end) && lacksAwaited(old, awaited, end, records, committed) {
-		s.Compaction = old.Truncate(s.Start, end, d.purgeSalt(l.options.NowMs))
-	}
-	if len(records) > 0 {
-		s.Compaction = s.Copying(source, end)
-	}
-	if s.Compaction == old {
-		return nil
-	}
-	if err := d.store(s); err != nil {
-		return l.fail(err)
-	}
-	return nil
+	return l.modify(func() error {
+		s, end := d.current(), l.LogEnd()
+		old := s.Compaction
+		if old.Awaits(source, end) && lacksAwaited(old, awaited, end, records, committed) {
+			s.Compaction = old.Truncate(s.Start, end, d.purgeSalt(l.options.NowMs))
+		}
+		if len(records) > 0 {
+			s.Compaction = s.Copying(source, end)
+		}
+		if s.Compaction == old {
+			return nil
+		}
+		return d.store(s)
+	})
 }
 
 // lacksAwaited reports whether a source that has these records after end either stops below c.End, or has a later leader's records there.

@@ -39,11 +39,11 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
-	hidden, err := l.bytesBefore(all, start)
+	hidden, err := l.bytesBefore(start)
 	if err != nil {
 		return CleanupPreview{}, err
 	}
-	committed, err := l.bytesBefore(all, hw)
+	committed, err := l.bytesBefore(hw)
 	if err != nil {
 		return CleanupPreview{}, err
 	}
@@ -62,7 +62,7 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 			return CleanupPreview{}, err
 		}
 		end = max(end, min(max(local, firstRecent), hw))
-		bytes, err := l.bytesBefore(all, end)
+		bytes, err := l.bytesBefore(end)
 		if err != nil {
 			return CleanupPreview{}, err
 		}
@@ -94,14 +94,7 @@ func (l *Log) expiredEnd(all []*segment, policy deletion.Policy, nowMs int64) (k
 }
 
 // bytesBefore returns the size of the local batches that end before an offset. l.appending must be held.
-func (l *Log) bytesBefore(all []*segment, offset kafka.Offset) (int64, error) {
-	if offset >= l.LogEnd() {
-		return sizeOf(all), nil
-	}
-	i := max(floor(all, offset), 0)
-	if offset <= all[i].base {
-		return sizeOf(all[:i]), nil
-	}
-	position, _, err := all[i].truncationPoint(offset)
-	return sizeOf(all[:i]) + position, err
+func (l *Log) bytesBefore(offset kafka.Offset) (int64, error) {
+	later, err := l.sizeFrom(offset)
+	return l.Size() - later, err
 }

@@ -59,7 +59,7 @@ func (p *Producers) scanBatches(end kafka.Offset) ([]producer.Entry, error) {
 	}
 	states := producer.New(all[first].base, p.log.options.ProducerExpirationMs)
 	for _, s := range all[first : last+1] {
-		if _, err := s.replay(states, position, s.base, end, false); err != nil {
+		if _, err := s.replay(states, position, s.base, end); err != nil {
 			return nil, err
 		}
 		position = 0

@@ -109,30 +109,24 @@ func (p *Producers) load(to kafka.Offset) error {
 }
 
 func (p *Producers) replaySegment(s *segment, from, to kafka.Offset) error {
-	f, err := s.log.Acquire()
-	if err != nil {
-		return err
-	}
-	defer s.log.Release()
-	limit := s.size.Load()
-	h, found, err := s.seek(f, from, limit, true)
+	h, found, err := s.find(from)
 	if errors.Is(err, index.ErrCorrupt) {
 		if err := p.log.derived.rebuildIndexes(s); err != nil {
 			return err
 		}
-		h, found, err = s.seek(f, from, limit, true)
+		h, found, err = s.find(from)
 	}
 	if err != nil || !found {
 		return err
 	}
-	return s.eachBatch(h.Position, from, to, true, func(w *batchscan.Scanner, h batchscan.Header) error { return p.fold(s, w, h) })
+	return s.eachBatch(h.Position, from, to, func(h batchscan.Header, v batch.View) error { return p.fold(s, h, v) })
 }
 
 // fold applies one batch to the producer state. If the batch aborts a transaction, fold adds that transaction to the segment's transaction index.
-func (p *Producers) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) error {
+func (p *Producers) fold(s *segment, h batchscan.Header, v batch.View) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ended, err := foldBatch(w, h, p.state)
+	ended, err := s.foldBatch(h, v, p.state)
 	if err != nil || planted.Is(planted.ForgetAborted) {
 		return err
 	}
@@ -142,18 +136,14 @@ func (p *Producers) fold(s *segment, w *batchscan.Scanner, h batchscan.Header) e
 	return nil
 }
 
-// foldBatch applies the batch that w has just read to the producer state, and returns the transactions that the batch completes.
-func foldBatch(w *batchscan.Scanner, h batchscan.Header, states *producer.State) ([]producer.Completed, error) {
-	v, err := w.View(h)
-	if err != nil {
-		return nil, err
-	}
+// foldBatch applies a verified batch of the segment to the producer state, and returns the transactions that the batch completes.
+func (s *segment) foldBatch(h batchscan.Header, v batch.View, states *producer.State) ([]producer.Completed, error) {
 	if producer.AffectedBy(v) && h.Base < states.End() { // Either this batch or the previous one is corrupt.
-		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())
+		return nil, batchscan.Errorf(s.log.Name(), h.Position, batch.ErrCorrupt, "base offset %d, expected at least %d", h.Base, states.End())
 	}
 	ended, err := states.Replay(v)
 	if err != nil {
-		return nil, w.BadBatch(h.Position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
+		return nil, batchscan.Errorf(s.log.Name(), h.Position, batch.ErrCorrupt, "inconsistent producer state: %v", err)
 	}
 	return ended, nil
 }

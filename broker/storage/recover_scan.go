@@ -71,7 +71,7 @@ func (r *recoveryScan) endsAtCheckpoint(h batchscan.Header) bool {
 // step handles the batch at the cursor.
 func (r *recoveryScan) step() error {
 	l, at := r.l, r.w.Cursor
-	h, _, err := r.w.Next()
+	h, v, err := r.w.Next()
 	if err != nil && planted.Is(planted.TrustTail) {
 		h, err = r.w.Scanner().NextInOrder(at, r.w.Size, r.w.Size)
 	}
@@ -90,8 +90,8 @@ func (r *recoveryScan) step() error {
 	if r.isMarkedGap(h.Base) {
 		r.keepGap(h.Base)
 	}
-	if l.producers.known() {
-		ended, err := foldBatch(r.w.Scanner(), h, l.producers.state)
+	if l.producers.known() && v != nil { // Only the planted bug accepts a header without its batch.
+		ended, err := r.s.foldBatch(h, v, l.producers.state)
 		if batchscan.IsCorrupt(err) && !r.written() {
 			return r.cut(err)
 		} else if err != nil {

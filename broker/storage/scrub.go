@@ -72,17 +72,15 @@ func (s segmentState) batchStartingAt(f vfs.File, at kafka.Offset) *batchscan.Cu
 	if err != nil {
 		return nil
 	}
-	headers := batchscan.Headers(f, s.log.Name())
-	defer headers.Release()
-	for previous := (batchscan.Header{Position: entry.Position, Last: kafka.NoOffset}); previous.Last < at; {
-		h, err := headers.Next(previous.End(), s.bytes)
-		if err != nil {
+	previous := kafka.NoOffset
+	for h, err := range batchscan.Each(f, s.log.Name(), entry.Position, s.bytes) {
+		if err != nil || previous >= at {
 			break
 		}
-		if h.Base == at && previous.Last == at-1 {
+		if h.Base == at && previous == at-1 {
 			return &batchscan.Cursor{Position: h.Position, Offset: at}
 		}
-		previous = h
+		previous = h.Last
 	}
 	return nil
 }

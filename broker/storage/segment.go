@@ -189,8 +189,9 @@ func (s *segment) loadMaxTimestamp() error {
 	return nil
 }
 
-// firstTimestamp returns the largest timestamp of the segment's first batch, or -1 if the batch has none (LogSegment.loadFirstBatchTimestamp).
-func (s *segment) firstTimestamp() (int64, error) {
+// firstWritten returns the largest timestamp of a segment's first batch, or -1 if the batch has none or is corrupt (LogSegment.loadFirstBatchTimestamp).
+// l.appending must be held.
+func (l *Log) firstWritten(s *segment) (int64, error) {
 	if s.first != noFirst {
 		return s.first, nil
 	}
@@ -201,23 +202,16 @@ func (s *segment) firstTimestamp() (int64, error) {
 	defer s.log.Release()
 	w := batchscan.Headers(f, s.log.Name())
 	defer w.Release()
-	h, err := w.Next(0, s.size.Load())
-	if err != nil {
-		return 0, err
-	}
-	s.first = h.MaxTimestamp
-	return s.first, nil
-}
-
-// firstWritten returns the timestamp of a segment's first batch, or -1 if the batch has none or is corrupt. l.appending must be held.
-func (l *Log) firstWritten(s *segment) (int64, error) {
-	t, err := s.firstTimestamp()
-	if batchscan.IsCorrupt(err) {
+	switch h, err := w.Next(0, s.size.Load()); {
+	case batchscan.IsCorrupt(err):
 		l.corruptions.record(s, err, s.base)
 		s.first = -1
-		return s.first, nil
+	case err != nil:
+		return 0, err
+	default:
+		s.first = h.MaxTimestamp
 	}
-	return t, err
+	return s.first, nil
 }
 
 // seal finalizes the indexes of a segment that receives no more appends. It does nothing if the segment has no file.

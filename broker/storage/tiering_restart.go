@@ -120,18 +120,9 @@ func (t *Tiering) retainStart(start kafka.Offset, epochs *checkpoint.Epochs) (ka
 	if epoch := epochs.ForOffset(start); own.Start >= start || own.End <= start || epoch == kafka.NoEpoch || t.log.epochs.At(start) != epoch {
 		return start, epochs
 	}
-	extended := new(checkpoint.Epochs)
-	for _, e := range own.Epochs {
-		if e.Start <= start {
-			extended.Assign(e.Epoch, e.Start)
-		}
-	}
-	for _, e := range epochs.All() {
-		if e.Start > start {
-			extended.Assign(e.Epoch, e.Start)
-		}
-	}
-	return own.Start, extended
+	later := slices.DeleteFunc(epochs.All(), func(e kafka.EpochStart) bool { return e.Start <= start })
+	earlier := slices.DeleteFunc(own.Epochs, func(e kafka.EpochStart) bool { return e.Start > start })
+	return own.Start, epochsOf(append(earlier, later...))
 }
 
 // restartFrom creates the segment last. Without a segment, Open discards the leader epochs and the snapshot.

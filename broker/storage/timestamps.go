@@ -154,18 +154,14 @@ func (s *segment) confirm(f vfs.File, t index.TimeEntry, limit int64, exact bool
 // findTimestamp searches one segment. If the indexes turn out to be corrupt, it rebuilds them and searches again.
 func (l *Log) findTimestamp(s *segment, target int64, start kafka.Offset) (TimestampOffset, error) {
 	found, err := l.searchTimestamp(s, target, start, false)
-	if errors.Is(err, index.ErrCorrupt) {
-		if err = l.derived.reindex(s, err); err == nil {
-			found, err = l.searchTimestamp(s, target, start, false)
-		}
+	if !errors.Is(err, index.ErrCorrupt) && !errors.Is(err, errIndexAhead) {
+		return found, err
 	}
-	if errors.Is(err, errIndexAhead) {
-		l.appending.Lock()
-		defer l.appending.Unlock()
-		if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, index.ErrCorrupt) {
-			if err = l.derived.rebuildIndexes(s); err == nil {
-				found, err = l.searchTimestamp(s, target, start, true)
-			}
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	if found, err = l.searchTimestamp(s, target, start, true); errors.Is(err, index.ErrCorrupt) {
+		if err = l.derived.replaceIndexes(s, err); err == nil {
+			return l.searchTimestamp(s, target, start, true)
 		}
 	}
 	return found, err

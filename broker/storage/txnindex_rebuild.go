@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs/direct"
+	"kvorum/protocol/batch"
 )
 
 // repairAborted rebuilds the first corrupt transaction index from an offset on.
@@ -96,7 +97,7 @@ func (r replayPlan) run() (aborted []AbortedTransaction, _ error) {
 		if known := s.corruptions(); len(known) > 0 && known[0].From < r.to { // Missing batches fail no check.
 			return nil, known[0].Err
 		}
-		ended, err := s.replay(r.states, 0, r.from, r.to, true)
+		ended, err := s.replay(r.states, 0, r.from, r.to)
 		if err != nil {
 			return nil, fmt.Errorf("replay the transactions of %s: %w", s.log.Name(), err)
 		}
@@ -115,47 +116,39 @@ func (r replayPlan) snapshot() ([]byte, error) {
 }
 
 // replay reads a segment from a position, folds the batches that start in the offset range [from, to) into the producer states, and returns the aborted
-// transactions that these batches end. Unless verify is true, it reads only headers and markers.
-func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset, verify bool) (found []AbortedTransaction, _ error) {
-	err := s.eachBatch(position, from, to, verify, func(w *batchscan.Scanner, h batchscan.Header) error {
-		ended, err := foldBatch(w, h, states)
+// transactions that these batches end.
+func (s *segment) replay(states *producer.State, position int64, from, to kafka.Offset) (found []AbortedTransaction, _ error) {
+	err := s.eachBatch(position, from, to, func(h batchscan.Header, v batch.View) error {
+		ended, err := s.foldBatch(h, v, states)
 		found = append(found, abortedOf(ended)...)
 		return err
 	})
 	return found, err
 }
 
-// eachBatch calls each for the batches from a position on that start in the offset range [from, to). If verify is true, it first checks their CRCs and
-// their order.
-func (s *segment) eachBatch(position int64, from, to kafka.Offset, verify bool, each func(*batchscan.Scanner, batchscan.Header) error) error {
+// eachBatch verifies the batches from a position on, and calls each for those that start in the offset range [from, to).
+func (s *segment) eachBatch(position int64, from, to kafka.Offset, each func(batchscan.Header, batch.View) error) error {
 	f, err := s.log.Acquire()
 	if err != nil {
 		return err
 	}
 	defer s.log.Release()
-	w := batchscan.Headers(f, s.log.Name())
-	defer w.Release()
-	at, size := batchscan.Cursor{Position: position, Offset: s.base}, s.size.Load()
-	next := func() (batchscan.Header, error) { return w.Next(at.Position, size) }
-	if verify {
-		if s.synced.Load() >= size { // A direct read would wait for the write-back of unflushed records.
-			uncached := direct.NewReader(f)
-			defer uncached.Release()
-			f = uncached
-		}
-		checked := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: size, End: batchscan.NoEnd}, at)
-		defer checked.Release()
-		w, next = checked.Scanner(), func() (batchscan.Header, error) { h, _, err := checked.Next(); return h, err }
+	size := s.size.Load()
+	if s.synced.Load() >= size { // A direct read would wait for the write-back of unflushed records.
+		uncached := direct.NewReader(f)
+		defer uncached.Release()
+		f = uncached
 	}
-	for at.Position < size && at.Offset < to {
-		h, err := next()
+	w := batchscan.Walk(batchscan.Segment{File: f, Path: s.log.Name(), Size: size, End: batchscan.NoEnd}, batchscan.Cursor{Position: position, Offset: s.base})
+	defer w.Release()
+	for w.Position < size && w.Offset < to {
+		h, v, err := w.Next()
 		if err == nil && from <= h.Base && h.Base < to {
-			err = each(w, h)
+			err = each(h, v)
 		}
 		if err != nil {
 			return err
 		}
-		at = h.After()
 	}
 	return nil
 }

@@ -240,7 +240,7 @@ func (s *State) Expire(nowMs int64) int {
 	s.expireGuards(nowMs)
 	before := len(s.producers)
 	for id, e := range s.producers {
-		if s.expired(e, nowMs) {
+		if e.TransactionFirst == kafka.NoOffset && nowMs-e.TimestampMs >= s.expirationMs {
 			delete(s.producers, id)
 			s.idle--
 		}
@@ -248,9 +248,6 @@ func (s *State) Expire(nowMs int64) int {
 	return before - len(s.producers)
 }
 
-func (s *State) expired(e *Entry, nowMs int64) bool {
-	return e.TransactionFirst == kafka.NoOffset && nowMs-e.TimestampMs >= s.expirationMs
-}
 
 // put stores e as the entry of its producer, updates the idle count, and enforces MaxIdle.
 func (s *State) put(e *Entry) {

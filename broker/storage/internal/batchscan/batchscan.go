@@ -201,29 +201,6 @@ func (s *Scanner) RawHeader(h Header) batch.View {
 	return batch.View(s.buf[h.Position-s.at:][:batch.HeaderSize:batch.HeaderSize])
 }
 
-// View returns the header of the batch that Next has just read, as a batch without records. A control batch is read in full, because its record is
-// needed.
-func (s *Scanner) View(h Header) (batch.View, error) {
-	v := s.RawHeader(h)
-	if !v.Control() {
-		return v, nil
-	}
-	if h.Size > scanChunk {
-		return nil, s.BadBatch(h.Position, batch.ErrCorrupt, "oversized control records (%d bytes)", h.Size)
-	}
-	raw, err := s.bytes(h.Position, int(h.Size), h.End())
-	if err != nil {
-		return nil, err
-	}
-	if v, _, err = batch.Next(raw); err == nil {
-		err = v.CheckCRC() // The marker determines what read_committed consumers see.
-	}
-	if err != nil {
-		return nil, s.BadBatch(h.Position, batch.ErrCorrupt, "an invalid transaction marker: %v", err)
-	}
-	return v, nil
-}
-
 // bytes returns the n bytes at position. n must not exceed the size of the Scanner's buffer.
 func (s *Scanner) bytes(position int64, n int, limit int64) ([]byte, error) {
 	if limit-position < int64(n) {
@@ -332,5 +309,5 @@ func IsCorrupt(err error) bool {
 	return errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrMagic)
 }
 
-// Scanner returns the Scanner that has buffered the batch that Next has just returned.
+// Scanner returns the Walker's Scanner, which does not verify the records.
 func (w *Walker) Scanner() *Scanner { return w.scan }

@@ -2,6 +2,7 @@ package compaction
 
 import (
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/internal/index"
 	"kvorum/internal/kafka"
@@ -35,9 +36,7 @@ func (c *Transactions) Expect(list []index.AbortedTransaction) {
 		for i > 0 && c.pending[i-1].First > a.First {
 			i--
 		}
-		c.pending = append(c.pending, index.AbortedTransaction{})
-		copy(c.pending[i+1:], c.pending[i:])
-		c.pending[i] = a
+		c.pending = slices.Insert(c.pending, i, a)
 	}
 }
 
