@@ -66,7 +66,7 @@ func loadSetAside(t *testing.T, fsys vfs.FS) *setaside.Store {
 	t.Helper()
 	s := setaside.NewStore(fsys)
 	j, err := journal.Read(fsys, "/logs")
-	mustSucceed(t, errors.Join(err, s.Load("/logs"), s.KeepAges("/logs", journal.Value{Journal: j, Key: sidecar.SetAsideAges})))
+	mustSucceed(t, errors.Join(err, s.Load("/logs"), s.Restore("/logs", func(key sidecar.Key) sidecar.Value { return journal.Value{Journal: j, Key: key} })))
 	return s
 }
 
@@ -197,6 +197,33 @@ func TestCorruptAgesExpireNothing(t *testing.T) {
 	}
 }
 
+func TestDeletedFileIsMissingUntilItReturnsOrItsCopyIsDeleted(t *testing.T) {
+	for _, committed := range []bool{true, false} {
+		fsys := pebblevfs.NewMem()
+		l, all := logWithSegments(t, fsys)
+		s := loadSetAside(t, fsys)
+		wantMissing := func(when string, n int) {
+			t.Helper()
+			if running, restarted := s.Missing(), loadSetAside(t, fsys).Missing(); len(running) != n || len(restarted) != n {
+				t.Fatalf("committed %t, %s: %d copies are missing, and %d after a restart; want %d", committed, when, len(running), len(restarted), n)
+			}
+		}
+		a, expiring := mustSetAside(t, s, l, 0, committed, testNow), mustSetAside(t, s, l, 2, false, testNow)
+		mustSucceed(t, errors.Join(s.Check(), fsys.Rename(a.Path, "/moved"), s.Check(), s.Age(2*setaside.Retention)))
+		if expired := s.Expired(func(string) bool { return false }); len(expired) != 1 || s.DeleteExpired(expiring) != nil || s.Renew(a.ID) {
+			t.Fatalf("the expired copies are %+v, or the missing one counts as a copy of its records", expired)
+		}
+		wantMissing("after a removal and an expiry", 1)
+		mustSucceed(t, errors.Join(fsys.Rename("/moved", a.Path), s.Check()))
+		wantMissing("after the file's return", 0)
+		if data, err := s.Read(a, 0, 1<<20); err != nil || !bytes.Equal(data, all) {
+			t.Errorf("the returned file has other records: %v", err)
+		}
+		mustSucceed(t, errors.Join(fsys.Remove(a.Path), s.Check(), s.Delete(a)))
+		wantMissing("after the deletion of the copy", 0)
+	}
+}
+
 func TestUnreadableCopyIsReportedUntilItIsRemoved(t *testing.T) {
 	fsys := pebblevfs.NewMem()
 	l, _ := logWithSegments(t, fsys)
@@ -204,11 +231,11 @@ func TestUnreadableCopyIsReportedUntilItIsRemoved(t *testing.T) {
 	mustSucceed(t, vfs.Replace(fsys, a.Path, make([]byte, 100)))
 	s := setaside.NewStore(fsys)
 	err := s.Load("/logs")
-	if s.ForgetRemoved(); err == nil || len(s.Unreadable()) != 1 {
+	if mustSucceed(t, s.Check()); err == nil || len(s.Unreadable()) != 1 {
 		t.Fatalf("got the unreadable copies %q, %v", s.Unreadable(), err)
 	}
 	mustSucceed(t, fsys.Remove(a.Path))
-	if s.ForgetRemoved(); len(s.Unreadable()) > 0 {
+	if mustSucceed(t, s.Check()); len(s.Unreadable()) > 0 {
 		t.Error("the removed file is still reported")
 	}
 }

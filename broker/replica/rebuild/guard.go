@@ -66,7 +66,8 @@ func newTruncationGuard(c Config) *TruncationGuard {
 		if dir.Err != nil {
 			continue
 		}
-		if err := errors.Join(g.Load(dir.Path), g.KeepAges(dir.Path, c.Dirs.Value(dir.Path, sidecar.SetAsideAges))); err != nil {
+		value := func(key sidecar.Key) sidecar.Value { return c.Dirs.Value(dir.Path, key) }
+		if err := errors.Join(g.Load(dir.Path), g.Restore(dir.Path, value)); err != nil {
 			c.Client.Log.Error("failed to load set-aside records", "directory", dir.Path, "error", err)
 		}
 	}
@@ -176,7 +177,9 @@ func (g *TruncationGuard) Run(ctx context.Context) {
 			return
 		case <-timer.C():
 		}
-		g.ForgetRemoved()
+		if err := g.Check(); err != nil {
+			g.client.Log.Warn("failed to check the files of set-aside records", "error", err)
+		}
 		succeeded := true
 		if err := g.Age(aging.Scale(expiryInterval)); err != nil {
 			g.client.Log.Warn("failed to save the ages of set-aside records", "error", err)
@@ -223,7 +226,7 @@ func (g *TruncationGuard) Counts() SetAsideCounts {
 	return c
 }
 
-// Problems reports committed records that were set aside, unreadable copies, and replicas that cannot truncate or be repaired.
+// Problems reports committed records that were set aside, unreadable and missing copies, and replicas that cannot truncate or be repaired.
 func (g *TruncationGuard) Problems() []problem.Problem {
 	var all []problem.Problem
 	for _, a := range g.List() {
@@ -241,6 +244,13 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 			Kind: problem.RecordsSetAside, Summary: "the header of the set-aside records in " + path + " is unreadable",
 			Impact: "the file may have the only copy of committed records, and cannot be listed or exported",
 			Remedy: fmt.Sprintf("check the disk of broker %d, and move the file out of the log directory", g.client.Self),
+		})
+	}
+	for _, a := range g.Missing() {
+		all = append(all, problem.Problem{
+			Kind: problem.RecordsSetAside, Partitions: []string{a.TopicPartition().String()}, Summary: "the set-aside records in " + a.Path + " are missing",
+			Impact: "the file may have had the only copy of committed records",
+			Remedy: "put the file back, or export another broker's copy and run `kvorum partitions set-aside delete " + a.ID + "`",
 		})
 	}
 	for b, why := range g.blockages() {

@@ -3,13 +3,11 @@ package setaside
 import (
 	"cmp"
 	"errors"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 )
@@ -19,23 +17,6 @@ const Retention = deletion.SetAsideRetentionMs * time.Millisecond
 
 // agesIntervalMs is how often the ages are saved. A restart delays an expiry by at most this time.
 const agesIntervalMs = 600_000
-
-// KeepAges restores the ages of the copies that Load has found in a log directory, and makes Age save them. The value has the milliseconds by ID. Its loss
-// only delays an expiry.
-func (s *Store) KeepAges(logDir string, saved sidecar.Value) error {
-	var ages map[string]int64
-	err := saved.Load(&ages)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ages[filepath.Clean(logDir)] = saved
-	for path, a := range s.copies {
-		if ms, ok := ages[a.ID]; ok && s.fs.PathDir(path) == filepath.Clean(logDir) {
-			a.ageMs = ms
-			s.copies[path] = a
-		}
-	}
-	return err
-}
 
 // Age adds time that the broker has run to the age of every copy, and periodically saves the ages. It must not be called concurrently with itself.
 func (s *Store) Age(elapsed time.Duration) (err error) {
@@ -58,18 +39,18 @@ func (s *Store) Age(elapsed time.Duration) (err error) {
 		return nil
 	}
 	s.unsavedMs = 0
-	for dir, saved := range s.ages {
+	for dir, saved := range s.dirs {
 		if ages := byDir[dir]; ages != nil {
-			err = errors.Join(err, saved.Store(ages))
+			err = errors.Join(err, saved.ages.Store(ages))
 		}
 	}
 	return err
 }
 
-// Expired returns the copies that have exceeded a limit, latest first. It never returns a copy of committed records. lowOnSpace reports whether a log
-// directory is low on disk space.
+// Expired returns the copies that have exceeded a limit, latest first. It never returns a copy of committed records, or a missing one. lowOnSpace
+// reports whether a log directory is low on disk space.
 func (s *Store) Expired(lowOnSpace func(logDir string) bool) []storage.SetAside {
-	all := slices.DeleteFunc(s.sorted(), func(a stored) bool { return a.Committed })
+	all := slices.DeleteFunc(s.sorted(), func(a stored) bool { return a.Committed || a.missing })
 	slices.SortStableFunc(all, func(a, b stored) int { return cmp.Compare(b.ageMs, a.ageMs) }) // The wall clock only breaks ties.
 	var expired []storage.SetAside
 	newer := map[kafka.TopicPartition]int{}
@@ -87,7 +68,7 @@ func (s *Store) Renew(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for path, a := range s.copies {
-		if a.ID == id {
+		if a.ID == id && !a.missing {
 			a.ageMs = 0
 			s.copies[path] = a
 			return true
@@ -96,21 +77,7 @@ func (s *Store) Renew(id string) bool {
 	return false
 }
 
-// DeleteExpired deletes a copy that Expired has returned, unless it has been renewed or written since the last call of Age. The copy leaves the list before
-// its file is removed, so Renew cannot succeed for a copy that is being deleted.
+// DeleteExpired deletes a copy that Expired has returned, unless it has been renewed or written since the last call of Age.
 func (s *Store) DeleteExpired(expired storage.SetAside) error {
-	s.mu.Lock()
-	a := s.copies[expired.Path]
-	if a.ageMs > 0 {
-		delete(s.copies, a.Path)
-	}
-	s.mu.Unlock()
-	if a.ageMs == 0 {
-		return nil
-	}
-	err := s.Delete(a.SetAside)
-	if err != nil {
-		s.put(a) // The next check tries again.
-	}
-	return err
+	return s.deleteIf(expired.Path, func(a stored) bool { return a.ageMs > 0 })
 }

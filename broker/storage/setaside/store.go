@@ -27,6 +27,7 @@ type stored struct {
 	storage.SetAside
 	headerBytes int64
 	ageMs       int64 // see deletion.SetAsideCopy
+	missing     bool  // the file has disappeared
 }
 
 // Store holds the records that the replicas of a broker discarded although they may have been
@@ -37,8 +38,11 @@ type Store struct {
 	written atomic.Int64 // numbers the temporary files
 	// unsavedMs is the time since the ages were saved. Only Age uses it.
 	unsavedMs int64
-	// ages has the saved ages of each log directory. It changes only at startup.
-	ages map[string]sidecar.Value
+	// dirs has the values of each log directory. The map changes only at startup.
+	dirs map[string]*saved
+
+	// listing serializes the changes of the saved lists with the removal of files, and is acquired before mu.
+	listing sync.Mutex
 
 	mu     sync.Mutex        // never held during I/O
 	copies map[string]stored // by path
@@ -48,7 +52,7 @@ type Store struct {
 
 // NewStore returns an empty store. Load adds the copies of an earlier process.
 func NewStore(fs vfs.FS) *Store {
-	return &Store{fs: fs, ages: map[string]sidecar.Value{}, copies: map[string]stored{}, unreadable: map[string]bool{}}
+	return &Store{fs: fs, dirs: map[string]*saved{}, copies: map[string]stored{}, unreadable: map[string]bool{}}
 }
 
 // Load finds the copies in a log directory and removes those that a crash left unfinished. It must be called
@@ -61,16 +65,21 @@ func (s *Store) Load(logDir string) error {
 		case strings.HasPrefix(name, temporaryPrefix) && sidecar.Temporary.Matches(name):
 			err = errors.Join(err, s.fs.Remove(path))
 		case sidecar.SetAsideRecords.Matches(name):
-			a, readErr := readHeader(s.fs, path)
-			if err = errors.Join(err, readErr); readErr == nil {
-				s.put(a)
-			} else {
-				s.mu.Lock()
-				s.unreadable[path] = true
-				s.mu.Unlock()
-			}
+			err = errors.Join(err, s.load(path))
 		}
 	}
+	return err
+}
+
+func (s *Store) load(path string) error {
+	a, err := readHeader(s.fs, path)
+	if err == nil {
+		s.put(a)
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unreadable[path] = true
 	return err
 }
 
@@ -91,7 +100,12 @@ func (s *Store) Add(t storage.Tail, committed bool, nowMs int64) (storage.SetAsi
 	if err != nil {
 		return a.SetAside, fmt.Errorf("set aside %d bytes of %s in %s: %w", a.Bytes, t.Partition, t.LogDir, err)
 	}
+	s.listing.Lock()
+	defer s.listing.Unlock()
 	s.put(a)
+	if committed { // A leader change can set aside the tails of thousands of partitions, so the others wait for Check, which also repeats a failed attempt.
+		_ = s.saveList(s.fs.PathDir(a.Path))
+	}
 	return a.SetAside, nil
 }
 
@@ -107,17 +121,6 @@ func (s *Store) Unreadable() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(maps.Keys(s.unreadable))
-}
-
-// ForgetRemoved forgets the unreadable copies that an operator has removed.
-func (s *Store) ForgetRemoved() {
-	for _, path := range s.Unreadable() {
-		if _, err := s.fs.Stat(path); errors.Is(err, os.ErrNotExist) {
-			s.mu.Lock()
-			delete(s.unreadable, path)
-			s.mu.Unlock()
-		}
-	}
 }
 
 // List returns all copies, oldest first. It does no I/O.
@@ -177,11 +180,28 @@ func (s *Store) Read(a storage.SetAside, position, maxBytes int64) ([]byte, erro
 
 // Delete removes a copy durably.
 func (s *Store) Delete(a storage.SetAside) error {
-	if err := s.fs.Remove(a.Path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	return s.deleteIf(a.Path, func(stored) bool { return true })
+}
+
+// deleteIf removes a copy durably if it meets a condition. The copy leaves the store and the saved list before its file is removed, so Renew cannot succeed
+// for a copy that is being deleted, and a crash does not make it look missing.
+func (s *Store) deleteIf(path string, condition func(stored) bool) error {
+	s.listing.Lock()
+	defer s.listing.Unlock()
+	s.mu.Lock()
+	a, found := s.copies[path]
+	if found = found && condition(a); found {
+		delete(s.copies, path)
+	}
+	s.mu.Unlock()
+	if !found {
+		return nil
+	}
+	logDir := s.fs.PathDir(path)
+	_ = s.saveList(logDir) // On a full disk, the second attempt has the file's space.
+	if err := s.fs.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		s.put(a)
 		return err
 	}
-	s.mu.Lock()
-	delete(s.copies, a.Path)
-	s.mu.Unlock()
-	return vfs.SyncDir(s.fs, s.fs.PathDir(a.Path))
+	return errors.Join(vfs.SyncDir(s.fs, logDir), s.saveList(logDir))
 }

@@ -7,6 +7,7 @@ type Key string
 const (
 	PurgedTopics        Key = "purged-topics"
 	SetAsideAges        Key = "set-aside-ages"
+	SetAsideCopies      Key = "set-aside-copies"
 	ISRJournal          Key = "isr"
 	ProducerIDs         Key = "producer-ids"
 	DeletedTieredTopics Key = "remote-deleted-topics"
