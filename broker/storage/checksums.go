@@ -114,8 +114,7 @@ func (d *derivedFiles) endReplacement() error {
 	return d.saveManifest(false)
 }
 
-// unrecord durably removes the checksums of segments from the manifest. It must return before their files are truncated or removed. Log.flushing must be held
-// until then.
+// unrecord durably removes the checksums of segments from the manifest. It must return before their files are truncated. Log.flushing must be held until then.
 func (d *derivedFiles) unrecord(segments []*segment) error {
 	dir := d.log.dir
 	for _, s := range segments {

@@ -244,25 +244,21 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 func (c *cleaning) groups(end kafka.Offset) [][]*segment {
 	all, config := *c.l.segments.Load(), c.l.Config()
 	var groups [][]*segment
-	var group []*segment
 	var bytes, offsets, times int64
 	for i, s := range all[:len(all)-1] {
 		if s.base >= min(end, c.r.End) {
 			break
 		}
 		size, o, t := s.size.Load(), s.offsets.Bytes(), s.times.Bytes()
-		fits := len(group) > 0 && bytes+size <= config.SegmentBytes && offsets+o <= config.IndexBytes &&
-			times+t <= config.IndexBytes && all[i+1].base-1-group[0].base <= math.MaxInt32
-		if !fits {
-			if len(group) > 0 {
-				groups = append(groups, group)
-			}
-			group, bytes, offsets, times = nil, 0, 0, 0
+		last := len(groups) - 1
+		if last >= 0 && bytes+size <= config.SegmentBytes && offsets+o <= config.IndexBytes && times+t <= config.IndexBytes &&
+			all[i+1].base-1-groups[last][0].base <= math.MaxInt32 {
+			groups[last] = append(groups[last], s)
+			bytes, offsets, times = bytes+size, offsets+o, times+t
+		} else {
+			groups = append(groups, []*segment{s})
+			bytes, offsets, times = size, o, t
 		}
-		group, bytes, offsets, times = append(group, s), bytes+size, offsets+o, times+t
-	}
-	if len(group) > 0 {
-		groups = append(groups, group)
 	}
 	return groups
 }
@@ -468,12 +464,11 @@ func (c *cleaning) completePurge() error {
 func markDeleted(segments []*segment) ([]string, error) {
 	var paths []string
 	for _, s := range segments {
-		if err := s.rename(logfile.Deleted); err != nil {
-			return paths, err
-		}
 		for _, h := range s.files() {
-			if path := h.Name(); strings.HasSuffix(path, logfile.Deleted) {
-				paths = append(paths, path)
+			if err := h.Rename(h.Name() + logfile.Deleted); err == nil {
+				paths = append(paths, h.Name())
+			} else if !errors.Is(err, errNotExist) {
+				return paths, err
 			}
 		}
 		if err := s.invalidate(); err != nil {

@@ -78,8 +78,7 @@ func (cs *Corruptions) First() *Corruption {
 
 // At returns the known corrupt range that contains an offset.
 func (cs *Corruptions) At(at kafka.Offset) (Corruption, bool) {
-	all := *cs.log.segments.Load()
-	return all[max(floor(all, at), 0)].corruptionAt(at)
+	return cs.log.segmentAt(at).corruptionAt(at)
 }
 
 // corruptions returns the known corrupt ranges in ascending order. The caller must not modify them.

@@ -22,13 +22,12 @@ func (l *Log) CheckDerived(at kafka.Offset) error {
 	if err := l.check(); err != nil || !l.DirCreated() {
 		return err
 	}
-	all := *l.segments.Load()
-	i := max(floor(all, at), 0)
-	s := all[i]
+	s := l.segmentAt(at)
+	active := s == l.active()
 	err := errors.Join(l.exclusively(s, l.corruptions.checkFileSize), l.derived.checkSnapshots(s), l.derived.checkInherited(s),
 		l.derived.checkIndexes(s), l.derived.auditAborted(s), l.derived.checkAborted(s))
 	err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.derived.saveManifest(false) }))
-	if i == len(all)-1 {
+	if active {
 		err = errors.Join(err, l.exclusively(s, func(*segment) error { return l.derived.checkPartitionFiles() }))
 	}
 	switch {
@@ -178,10 +177,15 @@ func (d *derivedFiles) checkPartitionFiles() error {
 // checkTopicID rewrites partition.metadata unless it has the log's topic ID.
 func (d *derivedFiles) checkTopicID() (rewritten bool, err error) {
 	l := d.log
-	if l.TopicID().IsZero() || checkpoint.CheckTopicID(l.dir.FS, l.dir.Path, l.TopicID()) == nil {
+	if l.TopicID().IsZero() {
 		return false, nil
 	}
-	return true, l.dir.restoreFile(checkpoint.PartitionMetadata, checkpoint.AppendTopicID(nil, l.TopicID()))
+	if err = checkpoint.CheckTopicID(l.dir.FS, l.dir.Path, l.TopicID()); err == nil || vfs.Exhausted(err) {
+		return false, err
+	}
+	path := l.dir.At(checkpoint.PartitionMetadata)
+	l.dir.logRebuild(path, err)
+	return true, vfs.Replace(l.dir.FS, path, checkpoint.AppendTopicID(nil, l.TopicID()))
 }
 
 // checkSnapshots verifies the snapshots in the offset range of a segment. It rebuilds the one at the base offset if earlier segments exist. The others date

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -190,16 +189,6 @@ func (l *Log) DirCreated() bool {
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	return !l.dir.uncreated
-}
-
-// restoreFile durably writes a small file unless it has the given content.
-func (d *partitionDir) restoreFile(name string, content []byte) error {
-	found, err := logfile.Read(d.FS, d.At(name))
-	if err == nil && bytes.Equal(found, content) || vfs.Exhausted(err) {
-		return err
-	}
-	d.logRebuild(d.At(name), err)
-	return vfs.Replace(d.FS, d.At(name), content)
 }
 
 // logRebuild logs and counts the rebuild of a corrupt file.

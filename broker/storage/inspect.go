@@ -221,8 +221,7 @@ func (cs *Corruptions) inspectAt(e examination) error {
 		if err := cs.log.check(); err != nil {
 			return err
 		}
-		all := *cs.log.segments.Load()
-		if _, err := cs.inspect(all[max(floor(all, e.from), 0)], e); !errors.Is(err, filecache.ErrGone) {
+		if _, err := cs.inspect(cs.log.segmentAt(e.from), e); !errors.Is(err, filecache.ErrGone) {
 			return cs.log.searchFailed(err)
 		}
 	}

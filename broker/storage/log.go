@@ -244,6 +244,12 @@ func (l *Log) active() *segment {
 	return all[len(all)-1]
 }
 
+// segmentAt returns the segment that contains an offset, or the first segment.
+func (l *Log) segmentAt(at kafka.Offset) *segment {
+	all := *l.segments.Load()
+	return all[max(floor(all, at), 0)]
+}
+
 // floor returns the index of the last segment whose base offset is at or below at, or -1 if there is none.
 func floor(all []*segment, at kafka.Offset) int {
 	return sort.Search(len(all), func(i int) bool { return all[i].base > at }) - 1

@@ -94,7 +94,8 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 	defer s.log.Release()
 	f = vfs.ZeroUnreadable(f)
 	if !s.surveyed.Load() {
-		if _, err := r.l.corruptions.inspect(s, examination{from: s.base, bytes: wholeSegment, file: f, each: until(ctx)}); err != nil {
+		canceled := func(batchscan.Header, batch.View) error { return ctx.Err() }
+		if _, err := r.l.corruptions.inspect(s, examination{from: s.base, bytes: wholeSegment, file: f, each: canceled}); err != nil {
 			return err
 		}
 		s.surveyed.Store(true)
@@ -111,10 +112,6 @@ func (r *SegmentRepair) survey(ctx context.Context, s *segment) error {
 		}
 	}
 	return nil
-}
-
-func until(ctx context.Context) func(batchscan.Header, batch.View) error {
-	return func(batchscan.Header, batch.View) error { return ctx.Err() }
 }
 
 // fillFrom fills the patch from the segment's own file if the whole range is intact there.

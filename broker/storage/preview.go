@@ -39,15 +39,15 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 	l.appending.Lock()
 	defer l.appending.Unlock()
 	all := *l.segments.Load()
-	hidden, err := l.bytesBefore(start)
+	visible, err := l.sizeFrom(start)
 	if err != nil {
 		return CleanupPreview{}, err
 	}
-	committed, err := l.bytesBefore(hw)
+	uncommitted, err := l.sizeFrom(hw)
 	if err != nil {
 		return CleanupPreview{}, err
 	}
-	p := CleanupPreview{Total: Amount{max(int64(hw-start), 0), max(committed-hidden, 0)}}
+	p := CleanupPreview{Total: Amount{max(int64(hw-start), 0), max(visible-uncommitted, 0)}}
 	left := sizeOf(all)
 	for _, s := range remote {
 		p.Total.Bytes, left = p.Total.Bytes+s.Bytes, left+s.Bytes
@@ -62,11 +62,11 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 			return CleanupPreview{}, err
 		}
 		end = max(end, min(max(local, firstRecent), hw))
-		bytes, err := l.bytesBefore(end)
+		retained, err := l.sizeFrom(end)
 		if err != nil {
 			return CleanupPreview{}, err
 		}
-		p.Expired.Bytes += max(bytes-hidden, 0)
+		p.Expired.Bytes += max(visible-retained, 0)
 	}
 	p.Expired.Records = int64(end - start)
 	if c.Compact {
@@ -91,10 +91,4 @@ func (l *Log) expiredEnd(all []*segment, policy deletion.Policy, nowMs int64) (k
 	}
 	e, err := all[n].offsets.Before(left - policy.Bytes)
 	return max(end, e.Last), err
-}
-
-// bytesBefore returns the size of the local batches that end before an offset. l.appending must be held.
-func (l *Log) bytesBefore(offset kafka.Offset) (int64, error) {
-	later, err := l.sizeFrom(offset)
-	return l.Size() - later, err
 }

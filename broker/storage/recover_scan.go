@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"io"
 	"math"
 	"slices"
 
@@ -168,7 +169,7 @@ func (r *recoveryScan) written() bool {
 // never count as corruption, because no replica may have the batch.
 func (r *recoveryScan) classify(cause error) error {
 	l, o, last := r.l, &r.l.options, len(r.later) == 0
-	if last && l.endsInsideBatch(r.s, cause) || !r.written() && o.HighWatermark <= r.end {
+	if last && r.endsInsideBatch(cause) || !r.written() && o.HighWatermark <= r.end {
 		return r.cut(cause)
 	}
 	next := r.w
@@ -266,22 +267,17 @@ const maxPartialBatch = 16 << 20
 // endsInsideBatch reports whether err means that the segment file was truncated in the middle of a batch. A corrupt
 // length field causes the same error, but then the batch is complete or another batch follows it, and recovery must not
 // discard those bytes.
-func (l *loader) endsInsideBatch(s *segment, err error) bool {
+func (r *recoveryScan) endsInsideBatch(err error) bool {
 	var where *batchscan.Error
-	if !l.options.DetectLoss || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
+	if !r.l.options.DetectLoss || !errors.Is(err, batch.ErrShort) || !errors.As(err, &where) {
 		return false
 	}
-	n := s.size.Load() - where.Position
-	if n < batch.HeaderSize || n > max(maxPartialBatch, l.Config().MaxMessageBytes) {
+	n := r.w.Size - where.Position
+	if n < batch.HeaderSize || n > max(maxPartialBatch, r.l.Config().MaxMessageBytes) {
 		return n < batch.HeaderSize
 	}
-	f, err := s.log.Acquire()
-	if err != nil {
-		return false
-	}
-	defer s.log.Release()
 	rest := make([]byte, n)
-	if read, _ := f.ReadAt(rest, where.Position); read < len(rest) {
+	if _, err := io.ReadFull(io.NewSectionReader(r.w.File, where.Position, n), rest); err != nil {
 		return false
 	}
 	nextBase := binary.BigEndian.AppendUint64(nil, uint64(batch.View(rest).LastOffset()+1))

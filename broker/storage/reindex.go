@@ -76,7 +76,7 @@ func (d *derivedFiles) repairActive(s *segment, hasProducerID bool) (intact bool
 	}
 	_, err = s.aborted.All()
 	if errors.Is(err, index.ErrCorruptTxn) {
-		err = d.rebuildAborted(s)
+		err = d.rebuildAborted(s, d.log.endOfSegment(s))
 	}
 	if err != nil && FaultOf(err) == CorruptionFault {
 		d.log.corruptions.record(s, err, s.base)

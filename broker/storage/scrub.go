@@ -19,10 +19,7 @@ func (cs *Corruptions) Scrub(from, to kafka.Offset, maxBytes int64, each func(ba
 	if err := l.check(); err != nil {
 		return from, 0, err
 	}
-	l.appending.Lock()
-	all := *l.segments.Load()
-	s := l.stateOf(all[max(floor(all, from), 0)])
-	l.appending.Unlock()
+	s := l.lockedStateOf(l.segmentAt(from))
 	var reached batchscan.Cursor
 	found, read, err := cs.examineDevice(s, examination{
 		from: from, to: to, bytes: maxBytes, reached: &reached,

@@ -1,21 +1,10 @@
 package storage
 
 import (
-	"errors"
 	"slices"
 
 	"kvorum/internal/kafka"
 )
-
-// rename adds a suffix to the names of the segment's files.
-func (s *segment) rename(suffix string) error {
-	for _, h := range s.files() {
-		if err := h.Rename(h.Name() + suffix); err != nil && !errors.Is(err, errNotExist) {
-			return err
-		}
-	}
-	return nil
-}
 
 // FirstSegmentBase returns the base offset of the first segment. It acquires no lock.
 func (l *Log) FirstSegmentBase() kafka.Offset { return (*l.segments.Load())[0].base }

@@ -67,12 +67,6 @@ func (s Slice) Next() (kafka.Offset, error) {
 
 // AppendTo verifies the batches and appends them to dst. It stops before a corrupt batch, and returns CORRUPT_MESSAGE only if that is the first one.
 func (s Slice) AppendTo(dst []byte) ([]byte, error) {
-	if s.length == 0 {
-		return dst, nil
-	}
-	if s.memory != nil {
-		return append(dst, *s.memory...), nil
-	}
 	before := len(dst)
 	dst = slices.Grow(dst, s.Len())
 	err := s.eachRun(func(run []byte) error {
@@ -88,14 +82,7 @@ func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 // WriteTo writes the batches to w, and honors the write deadline of a connection. It uses sendfile(2) if w is a socket (a *net.TCPConn) and the batches were
 // written moments ago. Otherwise it verifies each batch before it writes any of its bytes, and fails at a corrupt one. Later reads end before that batch.
 func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
-	if s.length == 0 {
-		return 0, nil
-	}
-	if s.memory != nil {
-		n, err := w.Write(*s.memory)
-		return int64(n), err
-	}
-	if conn, ok := w.(syscall.Conn); ok && s.segment.writes.Covers(s.position, time.Now().UnixMilli()) {
+	if conn, ok := w.(syscall.Conn); ok && s.segment != nil && s.segment.writes.Covers(s.position, time.Now().UnixMilli()) {
 		if n, done, err := vfs.SendFile(conn, s.f, s.position, s.length); done {
 			return n, err
 		}
@@ -110,6 +97,12 @@ func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
 
 // eachRun passes the batches to use, several at a time, up to the first corrupt one.
 func (s Slice) eachRun(use func([]byte) error) error {
+	if s.length == 0 {
+		return nil
+	}
+	if s.memory != nil {
+		return use(*s.memory)
+	}
 	file := s.log.gaps.describe(s.segment, s.f, s.limit, s.end)
 	file.Epochs = &s.log.epochs
 	w := batchscan.Walk(file, batchscan.Cursor{Position: s.position, Offset: s.Base})

@@ -65,8 +65,7 @@ func (l *Log) TruncateTo(to kafka.Offset) error {
 // checkTruncatable returns CORRUPT_MESSAGE if there is corruption between an offset and the index entry before it. The truncation must then wait for the
 // repair, because it cannot find its position.
 func (l *Log) checkTruncatable(to kafka.Offset) error {
-	all := *l.segments.Load()
-	s := all[max(floor(all, to), 0)]
+	s := l.segmentAt(to)
 	found, err := l.corruptions.examine(l.stateOf(s), examination{from: to})
 	l.corruptions.add(s, found)
 	for _, c := range s.corruptions() {
@@ -183,8 +182,7 @@ func (s *segment) truncationPoint(to kafka.Offset) (position int64, end kafka.Of
 // offset after the last remaining batch, which is also what the next Open would find.
 func (l *Log) truncateSegment(s *segment, to kafka.Offset) (kafka.Offset, error) {
 	if _, err := s.aborted.All(); err != nil {
-		list, err := l.producers.planReplay(s.base, to).run()
-		if err := l.derived.storeAborted(s, list, err); batchscan.IsCorrupt(err) || errors.Is(err, errNoRemoteSnapshot) {
+		if err := l.derived.rebuildAborted(s, to); batchscan.IsCorrupt(err) || errors.Is(err, errNoRemoteSnapshot) {
 			s.aborted.Distrust()
 		} else if err != nil {
 			return 0, err
@@ -240,9 +238,7 @@ func (l *Log) dropAll() error {
 		return err
 	}
 	l.tiering.copied.Store(0)
-	if err := l.derived.unrecord(*l.segments.Load()); err != nil {
-		return err
-	}
+	l.dir.manifest.DeleteClosed()
 	if err := l.drop(*l.segments.Load()); err != nil {
 		return err
 	}

@@ -40,9 +40,9 @@ func (d *derivedFiles) repairAbortedOf(s *segment) error {
 	return d.storeAborted(s, list, err)
 }
 
-// rebuildAborted is like repairAbortedOf, but Log.appending must be held.
-func (d *derivedFiles) rebuildAborted(s *segment) error {
-	list, err := d.log.producers.planReplay(s.base, d.log.endOfSegment(s)).run()
+// rebuildAborted is like repairAbortedOf for the markers below an offset, but Log.appending must be held.
+func (d *derivedFiles) rebuildAborted(s *segment, end kafka.Offset) error {
+	list, err := d.log.producers.planReplay(s.base, end).run()
 	return d.storeAborted(s, list, err)
 }
 

@@ -204,9 +204,7 @@ func (s *State) Commit(end kafka.Offset) []Completed {
 	}
 	s.end, s.reset = end, p.trigger
 	done := p.completed
-	p.barrier = false
-	clear(p.index)
-	p.updates, p.started, p.completed = p.updates[:0], p.started[:0], p.completed[:0]
+	p.reset(p.origin)
 	return done
 }
 
