@@ -236,7 +236,7 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 			return nil
 		}
 	}
-	return c.l.checkEnd(s, w.Offset, state.end)
+	return c.l.gaps.checkRead(s, w.Offset, state.end)
 }
 
 // groups divides the segments before end into groups that each become one segment. No group exceeds the size limits of a segment

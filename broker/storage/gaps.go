@@ -84,12 +84,12 @@ func (g *Gaps) Inherit(records []byte, committed kafka.Offset) error {
 	return g.log.modify(func() error { return g.explain(committed) })
 }
 
-// checkRead returns an error if a read skips from one offset to another, and nothing explains that gap in a segment.
+// checkRead returns an error if a read skips from one offset to another in a segment, and nothing explains that gap or records are known to belong there.
 func (g *Gaps) checkRead(s *segment, from, to kafka.Offset) error {
-	if from = max(from, s.base); to <= max(from, g.SparseEnd()) {
+	if from = max(from, s.base); to <= from {
 		return nil
 	}
-	if _, known := s.corruptionAt(from); !known {
+	if _, known := s.corruptionAt(from); !known && (to > g.SparseEnd() || len(s.indexedIn(from, to)) > 0) {
 		if _, err := g.log.corruptions.inspect(s, examination{from: from}); err != nil {
 			return err
 		}

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"cmp"
+
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -40,29 +42,18 @@ func (l *Log) Locate(at kafka.Offset) (Location, error) {
 		return Location{}, l.errMoved(at)
 	}
 	for _, s := range all[floor(all, at):] {
-		where, found, err := s.locate(at)
-		if err != nil {
+		from, err := s.offsets.Lookup(at)
+		h, found, failure := s.find(at)
+		if err := cmp.Or(err, failure); err != nil {
 			return Location{}, l.searchFailed(err)
 		}
 		if found {
-			return where, nil
+			return Location{
+				File: s.log.Name(), Segment: s.base, Position: h.Position, Size: h.Size,
+				Batch: h.Base, Last: h.Last, Epoch: h.Epoch,
+				Index: s.offsets.File().Name(), IndexOffset: from.Last, IndexPosition: from.Position,
+			}, nil
 		}
 	}
 	return Location{}, errcode.New(errcode.OffsetOutOfRange, "compaction removed all records of %s from offset %d onward", l.options.Partition, at)
-}
-
-func (s *segment) locate(at kafka.Offset) (Location, bool, error) {
-	from, err := s.offsets.Lookup(at)
-	if err != nil {
-		return Location{}, false, err
-	}
-	h, found, err := s.find(at)
-	if err != nil || !found {
-		return Location{}, false, err
-	}
-	return Location{
-		File: s.log.Name(), Segment: s.base, Position: h.Position, Size: h.Size,
-		Batch: h.Base, Last: h.Last, Epoch: h.Epoch,
-		Index: s.offsets.File().Name(), IndexOffset: from.Last, IndexPosition: from.Position,
-	}, true, nil
 }

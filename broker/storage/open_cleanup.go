@@ -38,10 +38,8 @@ func (l *loader) completeInterruptedOps() ([]string, error) {
 	if names, err = l.finishRetention(names); err != nil {
 		return nil, err
 	}
-	if len(swaps) > 0 {
-		if err := l.finishSwap(names, swaps); err != nil {
-			return nil, err
-		}
+	if err := l.finishSwap(names, swaps); err != nil {
+		return nil, err
 	}
 	if names, err = l.list(); err != nil {
 		return nil, err

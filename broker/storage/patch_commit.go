@@ -205,8 +205,6 @@ func (r *SegmentRepair) replace(s *segment) error {
 	if err != nil {
 		return err
 	}
-	for _, later := range next { // Their rebuilds may have failed on the corrupt batches.
-		later.aborted.MarkLost(nil)
-	}
+	l.derived.retryAborted()
 	return errors.Join(l.derived.endReplacement(), l.corruptions.dropMarkers())
 }

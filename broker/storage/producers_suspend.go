@@ -45,9 +45,7 @@ func (p *Producers) Resume() error {
 	if errors.Is(c.Err, errNoRemoteSnapshot) && l.tiering.NeedsSnapshot() {
 		return nil
 	}
-	for _, s := range *l.segments.Load() {
-		s.aborted.MarkLost(nil)
-	}
+	l.derived.retryAborted()
 	if err := p.rewind(l.LogEnd()); err != nil {
 		return l.fail(fmt.Errorf("rebuild the producer state of %s: %w", l.Partition(), err))
 	}

@@ -88,7 +88,7 @@ func (l *Log) read(all []*segment, from kafka.Offset, maxBytes int64, upTo kafka
 		if err != nil || found || i == len(all)-1 {
 			return s, err
 		}
-		if err := l.checkEnd(all[i], from, end); err != nil {
+		if err := l.gaps.checkRead(all[i], from, end); err != nil {
 			return Slice{}, err
 		}
 		if all[i+1].base >= upTo {
@@ -140,20 +140,6 @@ func (l *Log) readSegment(s *segment, b bounds, sealed bool) (slice Slice, found
 	}
 	slice.log = l
 	return slice, found, nil
-}
-
-// checkEnd returns an error if records are known to belong after the last batch of an inactive segment, which ends at or before offset at. The next
-// segment starts at offset end.
-func (l *Log) checkEnd(s *segment, at, end kafka.Offset) error {
-	if len(s.indexedIn(at, end)) > 0 {
-		if _, err := l.corruptions.inspect(s, examination{from: at}); err != nil {
-			return err
-		}
-	}
-	if c, corrupt := s.corruptionAt(max(at, s.base)); corrupt {
-		return c.Err
-	}
-	return l.gaps.checkRead(s, at, end)
 }
 
 // errMoved returns the error for a read of an offset that is only in remote storage.

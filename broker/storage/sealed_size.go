@@ -57,7 +57,11 @@ func (cs *Corruptions) explainSize(s segmentState, size int64) ([]Corruption, er
 	if err != nil {
 		return nil, err
 	}
-	onlyEnd := len(found) > 0 && (found[len(found)-1].Position == s.recorded.Size || size < s.recorded.Size && s.matchesIndex(found[0].Position))
+	onlyEnd := len(found) > 0 && found[len(found)-1].Position == s.recorded.Size
+	if len(found) > 0 && !onlyEnd && size < s.recorded.Size { // The last batches before the damage must be where the offset index expects them.
+		_, mismatch := s.endBefore(found[0].Position)
+		onlyEnd = mismatch == nil
+	}
 	s.foreign.Store(diverged || compacted && !onlyEnd)
 	return found, nil
 }
@@ -73,12 +77,6 @@ func (s *segment) openSize() (int64, error) {
 		return 0, err
 	}
 	return info.Size(), nil
-}
-
-// matchesIndex reports whether the last batches before a position are where the offset index expects them.
-func (s *segment) matchesIndex(position int64) bool {
-	_, err := s.endBefore(position)
-	return err == nil
 }
 
 func (cs *Corruptions) checkFileSize(s *segment) error {

@@ -79,9 +79,7 @@ func (t *Tiering) RestoreSnapshot(remote RemoteRecords) error {
 			l.logger.Info("restored producer snapshot from remote storage", "partition", l.Partition().String(), "offset", int64(first.base))
 			l.dir.countRebuild()
 		}
-		for _, s := range *l.segments.Load() {
-			s.aborted.MarkLost(nil)
-		}
+		l.derived.retryAborted()
 		t.needsSnapshot.Store(false)
 		return nil
 	})

@@ -46,6 +46,13 @@ func (d *derivedFiles) rebuildAborted(s *segment, end kafka.Offset) error {
 	return d.storeAborted(s, list, err)
 }
 
+// retryAborted allows the rebuilds again that have failed on corruption, after a repair.
+func (d *derivedFiles) retryAborted() {
+	for _, s := range *d.log.segments.Load() {
+		s.aborted.MarkLost(nil)
+	}
+}
+
 // deriveUnlocked returns the aborted transactions whose markers are in a segment, as of the returned state. Log.appending must not be held.
 func (d *derivedFiles) deriveUnlocked(s *segment) ([]AbortedTransaction, segmentState, error) {
 	l := d.log
