@@ -116,18 +116,26 @@ type indexCursor struct {
 }
 
 func (c *indexCursor) misplaced(h batchscan.Header) bool {
+	if h.Base > c.sparseEnd {
+		return false
+	}
 	for len(c.entries) > 0 && c.entries[0].Position < h.Position {
 		c.entries = c.entries[1:]
 	}
 	if len(c.entries) == 0 && !c.done {
 		c.entries = c.segment.offsets.From(h.Position)
-		c.done = len(c.entries) == 0 || h.Base > c.sparseEnd
+		c.done = len(c.entries) == 0
 	}
 	if len(c.entries) == 0 || c.entries[0].Position != h.Position {
 		return false
 	}
-	for found := true; found && h.Last < c.entries[0].Last; { // Apache Kafka 3.x stores the position of an append's first batch with the offset of its last one.
-		h, found = c.segment.headerAt(h.End())
+	// Apache Kafka 3.x stores the position of an append's first batch with the offset of its last one.
+	for h.Last < c.entries[0].Last && h.End() < c.segment.size.Load() {
+		next, readable := c.segment.headerAt(h.End())
+		if !readable {
+			return false
+		}
+		h = next
 	}
 	return h.Last != c.entries[0].Last && c.segment.offsets.Verify() == nil
 }

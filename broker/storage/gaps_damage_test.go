@@ -27,7 +27,7 @@ func keyedBatch(at kafka.Offset) []byte {
 // sparseLog returns a flushed log with the offsets 0 to 8 in segments of three batches, in which any gap would be legal.
 func sparseLog(t *testing.T, fsys vfs.FS) *Log {
 	o := testOptions(t, fsys, "/orders-3")
-	o.DetectLoss, o.Config.Compact = true, true
+	o.DetectLoss, o.Config.Compact, o.Config.IndexIntervalBytes = true, true, 1
 	l := mustOpen(t, o)
 	must(t, l.gaps.explain(100))
 	for at := range kafka.Offset(9) {
@@ -129,6 +129,20 @@ func segmentDamage(files, first map[string][]byte) map[string]func(vfs.FS) error
 		}
 	}
 	return all
+}
+
+// The first batch has no index entry, but was compacted away.
+func TestVersionFromBeforeACompactionIsReplacedEntirely(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	l := sparseLog(t, mem)
+	path := l.dir.At(logfile.Name(0, logfile.Log))
+	old := segmentFiles(t, mem)[path]
+	compactSparseLog(t, l, 6)
+	o := stopAs(t, l, "clean")
+	must(t, logfile.Write(mem, path, old))
+	if all := mustOpen(t, o).corruptions.All(); len(all) != 1 || all[0].From != 0 || all[0].To != 6 {
+		t.Errorf("got the corruption %+v, want offsets 0 to 5", all)
+	}
 }
 
 func TestEarlierVersionOfTheSameSizeHidesNoBatches(t *testing.T) {

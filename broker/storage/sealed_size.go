@@ -60,7 +60,7 @@ func (cs *Corruptions) explainSize(s segmentState, size int64) ([]Corruption, er
 	onlyEnd := len(found) > 0 && found[len(found)-1].Position == s.recorded.Size
 	if len(found) > 0 && !onlyEnd && size < s.recorded.Size { // The last batches before the damage must be where the offset index expects them.
 		_, mismatch := s.endBefore(found[0].Position)
-		onlyEnd = mismatch == nil
+		onlyEnd = mismatch == nil && !errors.Is(found[0].Err, batchscan.ErrMisplaced)
 	}
 	s.foreign.Store(diverged || compacted && !onlyEnd)
 	return found, nil

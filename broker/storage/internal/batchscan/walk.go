@@ -3,6 +3,7 @@ package batchscan
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math"
 	"sync"
 
@@ -13,6 +14,9 @@ import (
 
 // NoEnd is the end offset of a segment whose end is unknown.
 const NoEnd = kafka.Offset(math.MaxInt64)
+
+// ErrMisplaced is the kind of batch.ErrCorrupt for a batch that Segment.Misplaced has rejected.
+var ErrMisplaced = fmt.Errorf("%w", batch.ErrCorrupt)
 
 // Epochs is the leader epoch history of a log.
 type Epochs interface {
@@ -109,7 +113,7 @@ func (w *Walker) next(limit int64) (Header, batch.View, error) {
 	case w.Dense && h.Base > max(w.Offset, w.SparseEnd):
 		err = s.BadBatch(h.Position, batch.ErrCorrupt, "base offset %d, but nothing explains the gap after offset %d", h.Base, w.Offset-1)
 	case w.Misplaced != nil && w.Misplaced(h):
-		err = s.BadBatch(h.Position, batch.ErrCorrupt, "last offset %d, which contradicts the offset index", h.Last)
+		err = s.BadBatch(h.Position, ErrMisplaced, "last offset %d, which contradicts the offset index", h.Last)
 	case (h.Epoch != w.epoch || h.Base >= w.epochEnd) && w.hasWrongEpoch(h):
 		err = s.BadBatch(h.Position, batch.ErrCorrupt, "leader epoch %d, which contradicts the leader epoch checkpoint at offset %d", h.Epoch, h.Base)
 	case h.Size > maxBuffered:
