@@ -174,6 +174,7 @@ func (g *TruncationGuard) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			_ = g.Check() // It lists the latest copies. After a failure, the next start lists them.
 			return
 		case <-timer.C():
 		}

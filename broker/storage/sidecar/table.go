@@ -60,7 +60,7 @@ var (
 	SetAsideRecords = define(File{
 		Name: "kvorum-set-aside-*.records", Place: InLogDir, Owner: "broker/storage/setaside", Format: Checked, Write: Replaced,
 		Purpose: "Records that a replica has discarded although they may have been committed.",
-		IfLost:  "The records are lost, unless another replica has set them aside too. A corrupt header is a health finding.",
+		IfLost:  "The records are lost, unless another replica has set them aside too. A missing file or a corrupt header is a health finding.",
 		Others:  Ignore,
 	})
 	Incarnation = define(File{
