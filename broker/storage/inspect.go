@@ -146,7 +146,7 @@ func (s *segment) indexed(h batchscan.Header) bool {
 	return err == nil && entry.Last == h.Last && entry.Position == h.Position
 }
 
-// indexedIn returns the last offsets of the intact indexes that lie in the range [from, to). A file that lacks their batches is truncated or an earlier version.
+// indexedIn returns the last offsets of the intact indexes that lie in the range [from, to). A file without their batches is truncated or outdated.
 func (s *segment) indexedIn(from, to kafka.Offset) (found []kafka.Offset) {
 	if from >= to {
 		return nil
