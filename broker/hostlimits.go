@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/listener"
 )
 
@@ -13,23 +14,17 @@ import (
 type hostLimits struct {
 	slots   *listener.Slots
 	logger  *slog.Logger
-	pending chan map[string]int // the latest limits that run has not received yet
-	current map[string]int      // the limits in effect; owned by run once it has started
+	pending loop.Mailbox[map[string]int]
+	current map[string]int // the limits in effect; owned by run once it has started
 }
 
 // newHostLimits returns a hostLimits. hosts must be the limits that slots already enforces.
 func newHostLimits(slots *listener.Slots, hosts map[string]int, logger *slog.Logger) *hostLimits {
-	return &hostLimits{slots: slots, logger: logger, pending: make(chan map[string]int, 1), current: hosts}
+	return &hostLimits{slots: slots, logger: logger, pending: loop.NewMailbox[map[string]int](), current: hosts}
 }
 
 // update changes the limits asynchronously. It must not be called concurrently.
-func (h *hostLimits) update(hosts map[string]int) {
-	select {
-	case <-h.pending:
-	default:
-	}
-	h.pending <- hosts
-}
+func (h *hostLimits) update(hosts map[string]int) { h.pending.Put(hosts) }
 
 // run applies pending limits until ctx is canceled. If a host name cannot be resolved, the previous limits stay in effect until the configs change
 // again.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"kvorum/broker/coordinator/txn"
 	"kvorum/broker/deletion"
 	"kvorum/broker/handler"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/mirroring"
 	"kvorum/broker/mirroring/syncer"
@@ -252,34 +252,24 @@ func (b *Broker) directoryFailed(id kafka.DirectoryID) {
 
 // runServices starts the background tasks. The returned function stops them and waits for them to exit.
 func (b *Broker) runServices(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	for _, run := range []func(context.Context){b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering, b.telemetry.Run} {
-		running.Go(func() { run(ctx) })
+	loops := []func(context.Context){
+		b.dirs.Run, b.replicas.Run, b.hosts.run, b.autoCreate.run, b.runTiering, b.telemetry.Run,
+		b.scrubber.Run, b.redirector.Run, b.mirroring.Run, b.runMirrorSync, b.retryUnresolvedConfigs, b.confirmCoordinators,
+		func(ctx context.Context) { b.faults.Run(ctx, faultObserver{b.replicas, b.redirector}) },
 	}
-	running.Go(func() { b.faults.Run(ctx, faultObserver{b.replicas, b.redirector}) })
-	running.Go(func() { b.scrubber.Run(ctx) })
-	running.Go(func() { b.redirector.Run(ctx) })
-	running.Go(func() { b.mirroring.Run(ctx) })
-	running.Go(func() { b.runMirrorSync(ctx) })
-	running.Go(func() { b.retryUnresolvedConfigs(ctx) })
-	running.Go(func() { b.confirmCoordinators(ctx) })
 	if b.cfg.KeepMark != nil {
-		running.Go(func() { b.cfg.KeepMark(ctx, b.dirs.Values(sidecar.MetadataMark)) })
+		loops = append(loops, func(ctx context.Context) { b.cfg.KeepMark(ctx, b.dirs.Values(sidecar.MetadataMark)) })
 	}
 	for _, c := range b.certificates {
-		running.Go(func() { c.Watch(ctx) })
+		loops = append(loops, c.Watch)
 	}
 	for _, l := range b.logins {
-		running.Go(func() { l.Watch(ctx) })
+		loops = append(loops, l.Watch)
 	}
 	for _, disk := range b.ownDisks {
-		running.Go(func() { _ = disk.Run(ctx) }) // returns only when ctx is canceled
+		loops = append(loops, func(ctx context.Context) { _ = disk.Run(ctx) }) // returns only when ctx is canceled
 	}
-	return func() {
-		cancel()
-		running.Wait()
-	}
+	return loop.Start(ctx, loops...)
 }
 
 // closeDirs closes the logs. It marks healthy directories as cleanly shut down, with the epoch of the broker's last registration.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote"
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/catalog"
@@ -140,23 +141,18 @@ const bucketStopTimeout = 15 * time.Second
 // runOnBucket runs loops that use the bucket until ctx is done, and reports whether they ended in time. A system call on a hung network mount cannot be
 // canceled. Its goroutine is abandoned, because waiting for it would keep the broker from closing its logs cleanly.
 func runOnBucket(ctx context.Context, loops []func(context.Context)) bool {
-	ended := make(chan struct{}, len(loops))
-	for _, run := range loops {
-		go func() {
-			run(ctx)
-			ended <- struct{}{}
-		}()
-	}
+	ended := make(chan struct{})
+	go func() {
+		loop.RunAll(ctx, loops...)
+		close(ended)
+	}()
 	<-ctx.Done()
-	timeout := time.After(bucketStopTimeout)
-	for range loops {
-		select {
-		case <-ended:
-		case <-timeout:
-			return false
-		}
+	select {
+	case <-ended:
+		return true
+	case <-time.After(bucketStopTimeout):
+		return false
 	}
-	return true
 }
 
 func (b *Broker) tieringProblems() []problem.Problem {

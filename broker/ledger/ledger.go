@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/losses"
 	"kvorum/metadatalog/statetable"
@@ -121,10 +122,7 @@ func (l *Ledger) Save() bool {
 
 func (l *Ledger) changed() {
 	l.version.Add(1)
-	select {
-	case l.wake <- struct{}{}:
-	default: // a wakeup is already pending
-	}
+	loop.Wake(l.wake)
 }
 
 // Kept returns the losses in the order of their keys' text.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/core"
 	"kvorum/broker/mirroring/source"
 	"kvorum/internal/backoff"
@@ -43,7 +44,7 @@ var retryBackoff = backoff.Schedule{Initial: 50 * time.Millisecond, Max: 2 * tim
 type fetcher struct {
 	router *router
 	leader kafka.Endpoint
-	routes mailbox[[]*route]
+	routes loop.Mailbox[[]*route]
 	stop   context.CancelFunc
 
 	conn    *link.Conn // nil if there is no connection
@@ -87,7 +88,7 @@ type fetcher struct {
 }
 
 func startFetcher(ctx context.Context, r *router, leader kafka.Endpoint) *fetcher {
-	f := &fetcher{router: r, leader: leader, routes: newMailbox[[]*route]()}
+	f := &fetcher{router: r, leader: leader, routes: loop.NewMailbox[[]*route]()}
 	ctx, f.stop = context.WithCancel(ctx)
 	r.running.Go(func() { f.run(ctx) })
 	return f

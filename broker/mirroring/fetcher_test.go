@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/core"
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
@@ -17,10 +18,10 @@ import (
 
 func TestOnlyNewRoutesEndABackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, routes := &fetcher{routes: newMailbox[[]*route]()}, []*route{{partition: new(partition)}}
+		f, routes := &fetcher{routes: loop.NewMailbox[[]*route]()}, []*route{{partition: new(partition)}}
 		for _, want := range []time.Duration{0, time.Second} {
 			start := time.Now()
-			f.routes.put(routes)
+			f.routes.Put(routes)
 			if f.sleep(t.Context(), time.Second); time.Since(start) != want {
 				t.Errorf("slept for %v, want %v", time.Since(start), want)
 			}

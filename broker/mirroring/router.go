@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/source"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -41,7 +42,7 @@ type router struct {
 	source     source.Config
 	cluster    *source.Cluster
 	stop       context.CancelFunc
-	partitions mailbox[[]*partition]
+	partitions loop.Mailbox[[]*partition]
 	// outdated has capacity 1, and signals that a fetch has failed.
 	outdated  chan struct{}
 	bandwidth bandwidth
@@ -56,7 +57,7 @@ type router struct {
 // startRouter starts a router in a goroutine of owner. It runs until ctx is done or its stop function is called.
 func startRouter(ctx context.Context, owner *sync.WaitGroup, cfg source.Config, b *budget) *router {
 	r := &router{
-		source: cfg, cluster: source.New(cfg), partitions: newMailbox[[]*partition](), outdated: make(chan struct{}, 1), budget: b,
+		source: cfg, cluster: source.New(cfg), partitions: loop.NewMailbox[[]*partition](), outdated: make(chan struct{}, 1), budget: b,
 		fetchers: map[kafka.Endpoint]*fetcher{},
 	}
 	ctx, r.stop = context.WithCancel(ctx)
@@ -67,16 +68,11 @@ func startRouter(ctx context.Context, owner *sync.WaitGroup, cfg source.Config, 
 // assign replaces the router's partitions and its bandwidth limit.
 func (r *router) assign(partitions []*partition, bytesPerSecond float64) {
 	r.bandwidth.set(bytesPerSecond, time.Now())
-	r.partitions.put(partitions)
+	r.partitions.Put(partitions)
 }
 
 // refresh asks for new metadata.
-func (r *router) refresh() {
-	select {
-	case r.outdated <- struct{}{}:
-	default:
-	}
-}
+func (r *router) refresh() { loop.Wake(r.outdated) }
 
 func (r *router) run(ctx context.Context) {
 	defer r.cluster.Close()
@@ -164,7 +160,7 @@ func (r *router) distribute(ctx context.Context, byLeader map[kafka.Endpoint][]*
 		if r.fetchers[leader] == nil {
 			r.fetchers[leader] = startFetcher(ctx, r, leader)
 		}
-		r.fetchers[leader].routes.put(routes)
+		r.fetchers[leader].routes.Put(routes)
 	}
 }
 

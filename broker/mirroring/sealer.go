@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
@@ -26,12 +27,12 @@ const (
 // sealer seals partitions and reports their stop points to the controller. A partition leaves the sealer when the metadata has its stop point.
 type sealer struct {
 	cfg        *Config
-	partitions mailbox[[]*partition]
+	partitions loop.Mailbox[[]*partition]
 	reportedAt map[*partition]time.Time
 }
 
 func newSealer(cfg *Config) *sealer {
-	return &sealer{cfg: cfg, partitions: newMailbox[[]*partition](), reportedAt: map[*partition]time.Time{}}
+	return &sealer{cfg: cfg, partitions: loop.NewMailbox[[]*partition](), reportedAt: map[*partition]time.Time{}}
 }
 
 func (s *sealer) run(ctx context.Context) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/source"
 	"kvorum/broker/replica"
 	"kvorum/broker/storage"
@@ -60,7 +61,7 @@ type Service struct {
 	// prepared is the latest image. applied is the latest one that the replicas have applied too.
 	prepared, applied atomic.Pointer[snapshot]
 	outdated          bool // prepared needs a pass of the loop
-	changed           mailbox[*snapshot]
+	changed           loop.Mailbox[*snapshot]
 	// led is the loop's latest result. The map is never modified.
 	led    atomic.Pointer[ledPartitions]
 	budget budget
@@ -78,7 +79,7 @@ type ledPartitions struct {
 // New returns a Service that knows no mirrors.
 func New(cfg Config) *Service {
 	cfg.suspected = make(chan struct{}, 1)
-	s := &Service{cfg: cfg, changed: newMailbox[*snapshot]()}
+	s := &Service{cfg: cfg, changed: loop.NewMailbox[*snapshot]()}
 	empty := &snapshot{image: image.Empty()}
 	s.prepared.Store(empty)
 	s.applied.Store(empty)
@@ -112,7 +113,7 @@ func (s *Service) Apply() {
 	latest := s.prepared.Load()
 	s.applied.Store(latest)
 	if s.outdated {
-		s.changed.put(latest)
+		s.changed.Put(latest)
 	}
 }
 
@@ -130,7 +131,7 @@ func (s *Service) Run(ctx context.Context) {
 			return
 		case next := <-s.changed:
 			fetched, sealing := s.lead(next)
-			sealer.partitions.put(sealing)
+			sealer.partitions.Put(sealing)
 			for name, r := range routers {
 				if len(fetched[name].partitions) == 0 || !sameSource(r.source, s.sourceOf(next, name)) {
 					r.stop()

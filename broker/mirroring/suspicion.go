@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/core"
 	"kvorum/internal/aging"
 	"kvorum/internal/clock"
@@ -37,10 +38,7 @@ func (p *partition) requireSuspicion(end, wanted kafka.Offset) error {
 		return nil
 	}
 	p.unreported.Store(int64(max(end, wanted)))
-	select {
-	case p.cfg.suspected <- struct{}{}:
-	default:
-	}
+	loop.Wake(p.cfg.suspected)
 	return errSuspicionPending
 }
 

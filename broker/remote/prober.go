@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/bucket"
 	"kvorum/internal/bounded/readall"
 	"kvorum/internal/clock"
@@ -82,12 +83,7 @@ func (p *prober) reachable() bool { return p.state.Load().reachable && p.err() !
 func (p *prober) misplaced() bool { return p.state.Load().misplaced != nil }
 
 // checkNow requests a check that includes a write.
-func (p *prober) checkNow() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
-}
+func (p *prober) checkNow() { loop.Wake(p.wake) }
 
 func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) error) {
 	for write := true; ; {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"kvorum/broker/background"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
@@ -130,12 +130,8 @@ func (s *Service) Tune(t config.RemoteTuning) {
 
 // Run returns when ctx is done and all tasks have ended.
 func (s *Service) Run(ctx context.Context) {
-	var running sync.WaitGroup
-	running.Go(func() { s.prober.run(ctx, s.confirmLocation) })
-	running.Go(func() { s.sweep(ctx) })
-	running.Go(func() { (&auditor{Service: s}).run(ctx) })
-	newScheduler(s).run(ctx)
-	running.Wait()
+	probe := func(ctx context.Context) { s.prober.run(ctx, s.confirmLocation) }
+	loop.RunAll(ctx, probe, s.sweep, (&auditor{Service: s}).run, newScheduler(s).run)
 }
 
 // Publish is called for each image after the replicas have applied it. fromLog is false for a snapshot, which does not show why a topic is missing.

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/repair/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
@@ -81,18 +82,10 @@ func New(c Config) *Repairer {
 
 // Run repairs corrupt logs until ctx is done.
 func (r *Repairer) Run(ctx context.Context) {
-	timer := r.cfg.Clock.NewTimer(scanInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C():
-		}
+	for loop.Sleep(ctx, r.cfg.Clock, scanInterval) {
 		if r.cfg.Dirs.MayNeedRepair() {
 			r.RepairAll(ctx)
 		}
-		timer.Reset(scanInterval)
 	}
 }
 

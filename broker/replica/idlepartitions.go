@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/internal/kafka"
 )
 
@@ -74,10 +75,7 @@ func (s *IdlePartitions) markChanged(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.changed = append(s.changed, p)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	loop.Wake(s.wake)
 }
 
 // wakeChan returns a channel that receives when an idle partition changes. If s is nil, the channel never receives.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -83,10 +84,7 @@ func (ls *losses) put(p *Partition, r lostReplica) {
 	defer ls.mu.Unlock()
 	ls.replicas[p] = r
 	if r.stage == lossReported || r.inSync {
-		select {
-		case ls.wake <- struct{}{}:
-		default: // a wakeup is already pending
-		}
+		loop.Wake(ls.wake)
 	}
 }
 

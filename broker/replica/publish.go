@@ -2,8 +2,8 @@ package replica
 
 import (
 	"errors"
-	"sync"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage/logdirs"
@@ -113,7 +113,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	for _, a := range changed {
 		set.of(a.topic.Name)
 	}
-	inParallel(changed, func(a assignment) { ps.apply(a, im, set) })
+	loop.ForEach(changed, appliers, func(a assignment) { ps.apply(a, im, set) })
 	ps.releaseHeld(before, im, set)
 	ps.reportDirsAfterUpgrade(c, im)
 	ps.reconfigure(c, im, set)
@@ -152,28 +152,6 @@ func hosts(p *image.Partition, broker kafka.BrokerID) bool {
 // appliers is the number of partitions that are updated concurrently. A new log is created in memory. Opening a log on disk takes a handful of system
 // calls, and higher concurrency would only make those queue.
 const appliers = 8
-
-// inParallel calls f for every element and waits for all calls.
-func inParallel[T any](all []T, f func(T)) {
-	if len(all) == 1 {
-		f(all[0])
-		return
-	}
-	var wg sync.WaitGroup
-	next := make(chan T)
-	for range min(appliers, len(all)) {
-		wg.Go(func() {
-			for t := range next {
-				f(t)
-			}
-		})
-	}
-	for _, t := range all {
-		next <- t
-	}
-	close(next)
-	wg.Wait()
-}
 
 // setStraysAside renames the logs that the image does not assign to this broker, because the topic is unknown or the partition's replicas are on
 // other brokers. It also renames the logs that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
@@ -268,12 +246,8 @@ func (ps *Partitions) host(p *Partition) {
 	ps.mu.Lock()
 	ps.hosted[p.name] = p
 	ps.mu.Unlock()
-	if p.cold.Load() == nil {
-		return
-	}
-	select {
-	case ps.coldAdded <- struct{}{}:
-	default: // a wakeup for openCold is already pending
+	if p.cold.Load() != nil {
+		loop.Wake(ps.coldAdded)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/internal/aging"
@@ -63,18 +64,10 @@ var errInterrupted = errors.New("another replica must be rebuilt first")
 // runRepairs repairs corrupt replicas until ctx is done.
 func (ps *Partitions) runRepairs(ctx context.Context) {
 	r := &repairs{ps: ps, backoffs: map[*Partition]*repairBackoff{}}
-	timer := ps.clock.NewTimer(repairScanInterval)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C():
-		}
+	for loop.Sleep(ctx, ps.clock, repairScanInterval) {
 		if ps.dirs.MayNeedRepair() {
 			r.repairAll(ctx)
 		}
-		timer.Reset(repairScanInterval)
 	}
 }
 

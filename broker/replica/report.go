@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
@@ -42,26 +43,19 @@ func newReports() *reports {
 	return &reports{wake: make(chan struct{}, 1), proposals: map[*Partition]*core.Proposal{}, directories: map[*Partition]kafka.DirectoryID{}}
 }
 
-func (r *reports) signal() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
-}
-
 // propose queues an ISR change. The caller must hold the partition's mu.
 func (r *reports) propose(p *Partition, change *core.Proposal) {
 	r.mu.Lock()
 	r.proposals[p] = change
 	r.mu.Unlock()
-	r.signal()
+	loop.Wake(r.wake)
 }
 
 func (r *reports) assign(p *Partition, dir kafka.DirectoryID) {
 	r.mu.Lock()
 	r.directories[p] = dir
 	r.mu.Unlock()
-	r.signal()
+	loop.Wake(r.wake)
 }
 
 // reportISRs sends the leaders' ISR changes, one AlterPartition request at a time, until ctx is done (AlterPartitionManager in Apache Kafka).
@@ -77,7 +71,7 @@ func (ps *Partitions) reportISRs(ctx context.Context) {
 
 // reportDirectories sends directory assignments until the controllers have accepted them.
 func (ps *Partitions) reportDirectories(ctx context.Context) {
-	ps.report(ctx, ps.dirAssignments.wake, func(ctx context.Context) bool { return ps.sendDirectories(ctx) })
+	ps.report(ctx, ps.dirAssignments.wake, ps.sendDirectories)
 }
 
 // report calls send on every wakeup, and retries after a delay if send fails.
@@ -91,19 +85,10 @@ func (ps *Partitions) report(ctx context.Context, wake chan struct{}, send func(
 		limited, cancel := context.WithTimeout(ctx, reportTimeout)
 		ok := send(limited)
 		cancel()
-		if ok {
-			continue
+		if !ok {
+			loop.Wake(wake)
+			loop.Sleep(ctx, ps.clock, reportBackoff)
 		}
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
-		timer := ps.clock.NewTimer(reportBackoff)
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-		}
-		timer.Stop()
 	}
 }
 

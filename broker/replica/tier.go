@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
@@ -155,7 +156,7 @@ func (p *Partition) NeedsRemote(q OffsetQuery) bool {
 func (ps *Partitions) ListRemoteOffsets(ctx context.Context, timeout time.Duration, lookups []OffsetLookup) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(max(timeout, 0), ps.remoteTuning.Load().ListOffsetsTimeout, defaultListOffsetsTimeout))
 	defer cancel()
-	inParallel(lookups, func(l OffsetLookup) { l.Done(l.Partition.ListOffset(ctx, l.Query)) })
+	loop.ForEach(lookups, appliers, func(l OffsetLookup) { l.Done(l.Partition.ListOffset(ctx, l.Query)) })
 }
 
 // defaultListOffsetsTimeout applies until TuneRemote is called.

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/internal/kafka"
 )
 
@@ -104,12 +105,7 @@ func (l *watchList) all() {
 	}
 }
 
-func (w *wait) fire() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
-}
+func (w *wait) fire() { loop.Wake(w.wake) }
 
 var waits = sync.Pool{New: func() any { return &wait{wake: make(chan struct{}, 1)} }}
 

@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"slices"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/scrub/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -25,10 +26,7 @@ func (s *Scrubber) Start(q scrubbing.Query) scrubbing.Status {
 	status := s.Describe(q)
 	status.Bytes = bytes
 	if !q.ValidateOnly {
-		select {
-		case s.requested <- struct{}{}:
-		default:
-		}
+		loop.Wake(s.requested)
 	}
 	return status
 }

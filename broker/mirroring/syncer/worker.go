@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/mirroring/source"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/periodic"
@@ -109,10 +110,7 @@ func (w *worker) update(v view) {
 		}
 	}
 	if redefined || grown {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		loop.Wake(w.wake)
 	}
 }
 

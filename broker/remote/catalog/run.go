@@ -3,9 +3,9 @@ package catalog
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 )
@@ -26,21 +26,10 @@ type runningFetcher struct {
 	stop func()
 }
 
-// start runs f in a goroutine. The returned function cancels it and waits for it.
-func start(ctx context.Context, f func(context.Context)) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { f(ctx) })
-	return func() {
-		cancel()
-		running.Wait()
-	}
-}
-
 // Run loads the checkpoints and follows the topic until ctx is canceled. It then writes the checkpoints.
 func (c *Catalogs) Run(ctx context.Context) {
 	c.loadCheckpoints()
-	r := &supervisor{Catalogs: c, fetchers: map[kafka.BrokerID]*runningFetcher{}, stopCheckpoints: start(ctx, c.checkpointPeriodically)}
+	r := &supervisor{Catalogs: c, fetchers: map[kafka.BrokerID]*runningFetcher{}, stopCheckpoints: loop.Start(ctx, c.checkpointPeriodically)}
 	for ctx.Err() == nil {
 		im := c.cfg.Images.Load()
 		if r.follow(ctx, im); !r.needsTopic(im) || r.create(ctx) {
@@ -101,7 +90,7 @@ func (r *supervisor) assign(ctx context.Context, assignments map[kafka.BrokerID]
 	}
 	for leader, a := range assignments {
 		if r.fetchers[leader] == nil {
-			r.fetchers[leader] = &runningFetcher{a, start(ctx, func(ctx context.Context) { r.fetch(ctx, leader, a) })}
+			r.fetchers[leader] = &runningFetcher{a, loop.Start(ctx, func(ctx context.Context) { r.fetch(ctx, leader, a) })}
 		}
 	}
 }
@@ -136,7 +125,7 @@ func (r *supervisor) replaceShards(ctx context.Context, topic *image.Topic) {
 	r.shards.Store(&shards)
 	r.checkpoint(true)
 	r.removeStaleCheckpoints()
-	r.stopCheckpoints = start(ctx, r.checkpointPeriodically)
+	r.stopCheckpoints = loop.Start(ctx, r.checkpointPeriodically)
 }
 
 // inherit moves the catalogs of another incarnation of the topic into shards that are not in use yet. If that topic had any segments, all shards are

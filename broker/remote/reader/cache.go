@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
@@ -236,12 +237,7 @@ func (c *cache) setThreads(threads int) {
 	c.signal()
 }
 
-func (c *cache) signal() {
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
-}
+func (c *cache) signal() { loop.Wake(c.changed) }
 
 func (c *cache) usedBytes() int64 {
 	return c.metadata.bytes + c.idle.bytes + c.abandoned.bytes + c.unread.bytes + c.beginnings.bytes + c.runningBytes + c.copiedBytes

@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
@@ -180,18 +181,10 @@ func (r *Reader) Run(ctx context.Context) {
 
 // maintain periodically removes unused state and checks whether failed objects have been repaired.
 func (r *Reader) maintain(ctx context.Context) {
-	timer := r.config.Clock.NewTimer(aging.Scale(maintenanceInterval))
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C():
-		case <-ctx.Done():
-			return
-		}
+	for loop.Sleep(ctx, r.config.Clock, aging.Scale(maintenanceInterval)) {
 		r.cache.removeUnused()
 		r.removeUnused()
 		r.recheck(ctx)
-		timer.Reset(aging.Scale(maintenanceInterval))
 	}
 }
 

@@ -6,8 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -50,10 +49,7 @@ func (r *Replica) Reconsider() {
 	defer t.mu.Unlock()
 	if _, known := t.untiering[r]; !known {
 		t.untiering[r] = ""
-		select {
-		case t.wake <- struct{}{}:
-		default:
-		}
+		loop.Wake(t.wake)
 	}
 }
 
@@ -102,14 +98,14 @@ func (t *Tiers) Untier(ctx context.Context, confirm func(context.Context) error)
 		}
 	}
 	t.mu.Unlock()
-	inParallel(selected, func(d *prefixDeletion) { d.selectStart(ctx) })
+	loop.ForEach(selected, maxConcurrentDeletions, func(d *prefixDeletion) { d.selectStart(ctx) })
 	var unconfirmed error
 	if slices.ContainsFunc(selected, func(d *prefixDeletion) bool { return d.start != kafka.NoOffset }) {
 		attempt, cancel := context.WithTimeout(ctx, t.client.Fetch.Timeout)
 		unconfirmed = confirm(attempt)
 		cancel()
 	}
-	inParallel(selected, func(d *prefixDeletion) {
+	loop.ForEach(selected, maxConcurrentDeletions, func(d *prefixDeletion) {
 		if unconfirmed != nil {
 			d.waitsFor = "no controller confirms the metadata"
 		} else {
@@ -161,14 +157,4 @@ func (d *prefixDeletion) apply() {
 	if due && epoch == d.epoch && d.start != kafka.NoOffset && d.r.AdvanceLogStart(epoch, d.start) == nil {
 		d.r.tiers.client.Log.Warn("tiered storage is disabled, deleting the records that are only in remote storage", "partition", d.r.Name(), "log_start", d.start)
 	}
-}
-
-// inParallel calls f for every deletion, for at most maxConcurrentDeletions at a time, and waits for all calls.
-func inParallel(all []*prefixDeletion, f func(*prefixDeletion)) {
-	var running errgroup.Group
-	running.SetLimit(maxConcurrentDeletions)
-	for _, d := range all {
-		running.Go(func() error { f(d); return nil })
-	}
-	_ = running.Wait() // The functions return no errors.
 }

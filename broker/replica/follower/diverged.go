@@ -1,8 +1,7 @@
 package follower
 
 import (
-	"golang.org/x/sync/errgroup"
-
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 )
 
@@ -25,16 +24,9 @@ func (f *fetcher) truncateDiverged() (unflushed []Replica) {
 		return nil
 	}
 	f.diverged = nil
-	var truncating errgroup.Group
-	truncating.SetLimit(maxConcurrentTruncations)
-	for i := range all {
-		d := &all[i]
-		truncating.Go(func() error {
-			d.applied, d.err = d.state.partition.ApplyResponse(d.state.sent().FetchRequest, d.response, nil)
-			return nil
-		})
-	}
-	_ = truncating.Wait() // The functions return no errors.
+	loop.ForEach(all, maxConcurrentTruncations, func(d *divergence) {
+		d.applied, d.err = d.state.partition.ApplyResponse(d.state.sent().FetchRequest, d.response, nil)
+	})
 	for _, d := range all {
 		if f.noteApplied(d.state, d.response, d.applied, d.err) && d.state.partition.Log().FlushDue() {
 			unflushed = append(unflushed, d.state.partition)

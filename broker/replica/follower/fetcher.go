@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
@@ -57,7 +58,7 @@ type fetcher struct {
 	activeUntil time.Time                // no fetch is parked before this time
 	sweepAt     time.Time                // next time at which all partitions are checked
 	// diverged holds the partitions of the current response that must be truncated.
-	diverged []divergence
+	diverged []*divergence
 	// flushTimes are the times that it took to append and flush the last two responses, which is how many a record can wait for.
 	flushTimes [2]time.Duration
 	// missedOffsets is true if a replica has ignored the log start offset and the high watermark in a response. Only a new session repeats them.
@@ -115,10 +116,7 @@ func (f *fetcher) post(p Replica, change fetchChange) {
 	defer f.mu.Unlock()
 	f.posted[p] = change
 	f.recall(recallTimeout) // also for a removal, because the leader's machine may have failed, and its connection must not outlast the failover
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
+	loop.Wake(f.wake)
 }
 
 // run fetches until ctx is done.

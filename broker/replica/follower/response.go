@@ -148,7 +148,7 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 		return
 	}
 	if a.Diverging.Epoch != kafka.NoEpoch {
-		f.diverged = append(f.diverged, divergence{state: l, response: a})
+		f.diverged = append(f.diverged, &divergence{state: l, response: a})
 		return
 	}
 	f.client.Throttle.Count(l.partition.Name(), len(p.RecordBatches))

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
@@ -169,15 +170,7 @@ func (g *TruncationGuard) blockages() map[blocker]blockage {
 
 // Run removes expired copies until ctx is done.
 func (g *TruncationGuard) Run(ctx context.Context) {
-	timer := g.client.Clock.NewTimer(aging.Scale(expiryInterval))
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			_ = g.Check() // It lists the latest copies. After a failure, the next start lists them.
-			return
-		case <-timer.C():
-		}
+	for loop.Sleep(ctx, g.client.Clock, aging.Scale(expiryInterval)) {
 		if err := g.Check(); err != nil {
 			g.client.Log.Warn("failed to check the files of set-aside records", "error", err)
 		}
@@ -193,8 +186,8 @@ func (g *TruncationGuard) Run(ctx context.Context) {
 			}
 		}
 		periodic.SetAsideCheck.DoneIf(succeeded)
-		timer.Reset(aging.Scale(expiryInterval))
 	}
+	_ = g.Check() // It lists the latest copies. After a failure, the next start lists them.
 }
 
 // SetAsideCounts are the metrics of a TruncationGuard.

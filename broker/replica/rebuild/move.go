@@ -9,6 +9,7 @@ import (
 	"time"
 
 	backgroundcore "kvorum/broker/background/core"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/aging"
 	"kvorum/internal/backoff"
@@ -97,7 +98,7 @@ func (r *Replica) addMove(m *Move, path string) {
 	r.mu.Lock()
 	r.moves[r] = m
 	r.mu.Unlock()
-	r.signal()
+	loop.Wake(r.wake)
 }
 
 // StopMove stops copying the replica, but leaves the future log on disk. reported is true if the controllers may have recorded the target as the replica's

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/background"
 	backgroundcore "kvorum/broker/background/core"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
@@ -95,14 +96,7 @@ const RateConfig = "replica.alter.log.dirs.io.max.bytes.per.second"
 // SetRate applies the value of RateConfig. It must be called after each new image, for which a move may be waiting.
 func (b *Rebuilder) SetRate(bytesPerSecond int64) {
 	b.rate.Store(bytesPerSecond)
-	b.signal()
-}
-
-func (b *Rebuilder) signal() {
-	select {
-	case b.wake <- struct{}{}:
-	default:
-	}
+	loop.Wake(b.wake)
 }
 
 // Pace is called after a repair has copied n bytes. It gives the repair priority over other background work, and enforces RateConfig.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
@@ -196,12 +197,7 @@ func (c *fetchedCopy) wait(ctx context.Context) error {
 		if ctx.Err() != nil || pause == 0 {
 			return ctx.Err()
 		}
-		timer := c.r.client.Clock.NewTimer(pause)
-		select {
-		case <-ctx.Done():
-		case <-timer.C():
-		}
-		timer.Stop()
+		loop.Sleep(ctx, c.r.client.Clock, pause)
 	}
 }
 
