@@ -1,19 +1,18 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/rpc"
 	"kvorum/internal/clock"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
 	"kvorum/protocol/errcode"
-	"kvorum/security/link"
 )
 
 // confirmRetry is the pause before another request to a controller that cannot confirm the metadata yet.
@@ -53,19 +52,12 @@ var errCannotConfirm = errors.New("the active controller does not support Confir
 
 // requestConfirmation checks first that the active controller knows the request, because any other would close the connection.
 func (b *Broker) requestConfirmation(ctx context.Context) (protocol.MetadataConfirmation, error) {
-	versions := link.NewAPIVersionsRequest()
-	protocol.QueryOwnRequests(&versions.UnknownTags)
-	resp, err := b.requests.Do(ctx, versions)
+	served, err := rpc.Serves(ctx, b.requests.Do, protocol.KeyConfirmMetadata)
+	if !served {
+		return protocol.MetadataConfirmation{}, cmp.Or(err, errCannotConfirm)
+	}
+	resp, err := b.requests.Do(ctx, protocol.ConfirmationQuery{Node: b.cfg.Node.ID}.Request())
 	if err != nil {
-		return protocol.MetadataConfirmation{}, err
-	}
-	switch served := resp.(*kmsg.ApiVersionsResponse); {
-	case served.ErrorCode != 0:
-		return protocol.MetadataConfirmation{}, fmt.Errorf("request the active controller's API versions: %w", errcode.Code(served.ErrorCode).Err())
-	case !protocol.ServesOwnRequest(&served.UnknownTags, protocol.KeyConfirmMetadata):
-		return protocol.MetadataConfirmation{}, errCannotConfirm
-	}
-	if resp, err = b.requests.Do(ctx, protocol.ConfirmationQuery{Node: b.cfg.Node.ID}.Request()); err != nil {
 		return protocol.MetadataConfirmation{}, err
 	}
 	return protocol.ReadMetadataConfirmation(resp.(*protocol.DocumentResponse))

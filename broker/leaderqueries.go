@@ -2,14 +2,12 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/batcher"
 	"kvorum/broker/coordinator/group"
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/replica"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -163,31 +161,15 @@ func sendHighWatermarks(ctx context.Context, conn batcher.Link, queries map[kafk
 }
 
 func sendEpochEnds(ctx context.Context, conn batcher.Link, queries map[kafka.TopicPartition]group.LeaderQuery, results leaderResults) error {
-	byTopic := map[string][]kmsg.OffsetForLeaderEpochRequestTopicPartition{}
+	epochs := make(map[kafka.TopicPartition]rpc.EpochQuery, len(queries))
 	for tp, q := range queries {
-		byTopic[tp.Topic] = append(byTopic[tp.Topic], kmsg.OffsetForLeaderEpochRequestTopicPartition{
-			Partition: int32(tp.Partition), CurrentLeaderEpoch: int32(q.Current), LeaderEpoch: int32(q.Wanted),
-		})
+		epochs[tp] = rpc.EpochQuery{Current: q.Current, Wanted: q.Wanted}
 	}
-	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.ReplicaID = -1 // Only the leader responds to a consumer.
-	for topic, partitions := range byTopic {
-		req.Topics = append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: topic, Partitions: partitions})
-	}
-	body, err := conn.Do(ctx, req)
-	if err != nil {
-		return err
-	}
-	resp, ok := body.(*kmsg.OffsetForLeaderEpochResponse)
-	if !ok {
-		return fmt.Errorf("unexpected %T in response to an OffsetForLeaderEpoch request", body)
-	}
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			if q, sent := queries[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; sent && p.ErrorCode == 0 {
-				results[q] = kafka.EpochOffset{Offset: kafka.Offset(p.EndOffset), Epoch: kafka.LeaderEpoch(p.LeaderEpoch)}
-			}
+	ends, err := rpc.EpochEnds(ctx, conn.Do, replica.Consumer, epochs) // Only the leader responds to a consumer.
+	for tp, end := range ends {
+		if end.Err == nil {
+			results[queries[tp]] = end.EpochOffset
 		}
 	}
-	return nil
+	return err
 }

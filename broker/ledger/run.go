@@ -1,19 +1,18 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/internal/clock"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 	"kvorum/protocol/loss"
-	"kvorum/security/link"
 )
 
 // retryInterval is the pause after a failure to store or to report, and the timeout of a report.
@@ -70,18 +69,9 @@ func (l *Ledger) await(ctx context.Context, c clock.Clock, retry bool) {
 func report(ctx context.Context, send Send, batch []loss.Loss) error {
 	ctx, cancel := context.WithTimeout(ctx, retryInterval)
 	defer cancel()
-	versions := link.NewAPIVersionsRequest()
-	protocol.QueryOwnRequests(&versions.UnknownTags)
-	resp, err := send(ctx, versions)
-	if err != nil {
-		return err
+	if served, err := rpc.Serves(ctx, send, protocol.KeyReportLosses); !served {
+		return cmp.Or(err, errors.New("the active controller does not record losses"))
 	}
-	if !protocol.ServesOwnRequest(&resp.(*kmsg.ApiVersionsResponse).UnknownTags, protocol.KeyReportLosses) {
-		return errors.New("the active controller does not record losses")
-	}
-	document, _ := json.Marshal(loss.Report{Losses: batch}) // A report always encodes.
-	if resp, err = send(ctx, protocol.NewDocumentRequest(protocol.KeyReportLosses, "", document)); err != nil {
-		return err
-	}
-	return errcode.Code(resp.(*protocol.DocumentResponse).ErrorCode).Err()
+	_, err := rpc.Document(ctx, send, protocol.KeyReportLosses, "", loss.Report{Losses: batch}, nil)
+	return err
 }

@@ -2,14 +2,13 @@ package mirroring
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
 	"kvorum/broker/internal/loop"
+	"kvorum/broker/internal/rpc"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
 
@@ -112,15 +111,8 @@ func (s *sealer) report(ctx context.Context, name string, partitions []sealed) e
 }
 
 func (c *Config) report(ctx context.Context, r mirror.Report) error {
-	document, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	body, err := c.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
-	if err != nil {
-		return err
-	}
-	return errcode.Code(body.(*protocol.DocumentResponse).ErrorCode).Err()
+	_, err := rpc.Document(ctx, c.Controller, protocol.KeyReportMirror, "", r, nil)
+	return err
 }

@@ -48,7 +48,8 @@ func (r directPeer) Do(ctx context.Context, req kmsg.Request) (kmsg.Response, er
 		q := req.Topics[0].Partitions[0]
 		end, err := r.leader.led(req.Topics[0].Topic).EpochEnd(kafka.LeaderEpoch(q.CurrentLeaderEpoch), kafka.LeaderEpoch(q.LeaderEpoch))
 		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{
-			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{LeaderEpoch: int32(end.Epoch), EndOffset: int64(end.Offset)}},
+			Topic:      req.Topics[0].Topic,
+			Partitions: []kmsg.OffsetForLeaderEpochResponseTopicPartition{{Partition: q.Partition, LeaderEpoch: int32(end.Epoch), EndOffset: int64(end.Offset)}},
 		}}}, err
 	case *kmsg.DescribeLogDirsRequest:
 		return r.describeLogDirs(), nil

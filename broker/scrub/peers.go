@@ -1,23 +1,20 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/batcher"
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/scrub/core"
 	"kvorum/internal/aging"
-	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 	"kvorum/protocol/scrubbing"
-	"kvorum/security/link"
 )
 
 const (
@@ -44,22 +41,12 @@ type peerLink struct {
 
 // compare sends a CompareReplica request.
 func (p *peers) compare(ctx context.Context, to kafka.BrokerID, q scrubbing.Compare) (r core.Reading, _ error) {
-	document, err := json.Marshal(q)
+	send := func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return p.send(ctx, to, req) }
+	batches, err := rpc.Document(ctx, send, protocol.KeyCompareReplica, "", q, &r.Summary)
 	if err != nil {
 		return r, err
 	}
-	body, err := p.send(ctx, to, protocol.NewDocumentRequest(protocol.KeyCompareReplica, "", document))
-	if err != nil {
-		return r, err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
-		return r, err
-	}
-	if err := jsondoc.Decode(resp.Document, &r.Summary); err != nil {
-		return r, fmt.Errorf("invalid CompareReplica response: %w", err)
-	}
-	r.Batches, err = core.DecodeBatches(resp.Data)
+	r.Batches, err = core.DecodeBatches(batches)
 	return r, err
 }
 
@@ -90,14 +77,8 @@ func (p *peers) send(ctx context.Context, to kafka.BrokerID, req kmsg.Request) (
 
 // sendIfServed checks for support first, because a broker logs an error for a request that it does not know.
 func sendIfServed(ctx context.Context, conn batcher.Link, req kmsg.Request) (kmsg.Response, error) {
-	probe := link.NewAPIVersionsRequest()
-	protocol.QueryOwnRequests(&probe.UnknownTags)
-	resp, err := conn.Do(ctx, probe)
-	if err != nil {
-		return nil, err
-	}
-	if !protocol.ServesOwnRequest(&resp.(*kmsg.ApiVersionsResponse).UnknownTags, protocol.Key(req.Key())) {
-		return nil, errUnsupported
+	if served, err := rpc.Serves(ctx, conn.Do, protocol.Key(req.Key())); !served {
+		return nil, cmp.Or(err, errUnsupported)
 	}
 	return conn.Do(ctx, req)
 }

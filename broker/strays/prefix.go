@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -30,7 +28,7 @@ func (c *Collector) queryStarts(ctx context.Context, leader kafka.BrokerID, aske
 	for name, s := range asked {
 		req.Add(name, s.state.LeaderEpoch, listoffsets.Earliest)
 	}
-	results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return c.request(ctx, leader, req) })
+	results, err := req.Send(ctx, c.sendTo(leader))
 	for name, r := range results {
 		if r.Code == errcode.None {
 			asked[name].leader.Start = r.Offset

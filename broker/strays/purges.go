@@ -2,20 +2,18 @@ package strays
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/aging"
-	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
-	"kvorum/protocol/errcode"
 )
 
 const (
@@ -82,31 +80,22 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 
 // query sends a SetAsideRecords request to a broker, and decodes the response into result.
 func (c *Collector) query(ctx context.Context, to kafka.BrokerID, q protocol.SetAsideQuery, result any) error {
-	document, err := json.Marshal(q)
-	if err != nil {
-		return err
-	}
-	body, err := c.request(ctx, to, protocol.NewDocumentRequest(protocol.KeySetAsideRecords, "", document))
-	if err != nil {
-		return err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	if err := errcode.Code(resp.ErrorCode).Err(); err != nil {
-		return err
-	}
-	return jsondoc.Decode(resp.Document, result)
+	_, err := rpc.Document(ctx, c.sendTo(to), protocol.KeySetAsideRecords, "", q, result)
+	return err
 }
 
-// request sends one request to a broker on a new connection.
-func (c *Collector) request(ctx context.Context, to kafka.BrokerID, req kmsg.Request) (kmsg.Response, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	conn, err := c.cfg.Dial(ctx, to)
-	if err != nil {
-		return nil, err
+// sendTo returns a function that sends each request to a broker on a new connection.
+func (c *Collector) sendTo(to kafka.BrokerID) rpc.Do {
+	return func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		conn, err := c.cfg.Dial(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return conn.Do(ctx, req)
 	}
-	defer conn.Close()
-	return conn.Do(ctx, req)
 }
 
 // forgetPurges drops the purges of topics that exist again. Confirmation excludes a purge that has only overtaken its topic's deletion.

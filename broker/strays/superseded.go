@@ -3,11 +3,10 @@ package strays
 import (
 	"context"
 	"errors"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/rpc"
+	"kvorum/broker/replica"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -85,37 +84,27 @@ func (c *Collector) collectSuperseded(ctx context.Context, strays []storage.SetA
 // queryLeader fills in the leader's state for strays. It uses requests that Apache Kafka serves too. The response identifies a partition by its name, so
 // a second stray of the same partition waits for a later pass.
 func (c *Collector) queryLeader(ctx context.Context, leader kafka.BrokerID, all []*candidate) error {
-	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
-	req.ReplicaID = -1
-	asked := map[kafka.TopicPartition]*candidate{}
+	asked, queries := map[kafka.TopicPartition]*candidate{}, map[kafka.TopicPartition]rpc.EpochQuery{}
 	for _, s := range all {
 		s.leader = deletion.LeaderLog{EpochEnd: kafka.EpochOffset{Epoch: kafka.NoEpoch, Offset: kafka.NoOffset}, HighWatermark: kafka.NoOffset, Start: kafka.NoOffset}
 		if asked[s.name] != nil || s.Stray.LastEpoch == kafka.NoEpoch {
 			continue
 		}
 		asked[s.name] = s
-		at := slices.IndexFunc(req.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) bool { return t.Topic == s.name.Topic })
-		if at < 0 {
-			at, req.Topics = len(req.Topics), append(req.Topics, kmsg.OffsetForLeaderEpochRequestTopic{Topic: s.name.Topic})
-		}
-		req.Topics[at].Partitions = append(req.Topics[at].Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{
-			Partition: int32(s.Partition), CurrentLeaderEpoch: int32(s.state.LeaderEpoch), LeaderEpoch: int32(s.Stray.LastEpoch),
-		})
+		queries[s.name] = rpc.EpochQuery{Current: s.state.LeaderEpoch, Wanted: s.Stray.LastEpoch}
 	}
 	if len(asked) == 0 {
 		return nil
 	}
-	body, err := c.request(ctx, leader, req)
+	ends, err := rpc.EpochEnds(ctx, c.sendTo(leader), replica.Consumer, queries)
 	if err != nil {
 		return err
 	}
 	var names []kafka.TopicPartition
-	for _, t := range body.(*kmsg.OffsetForLeaderEpochResponse).Topics {
-		for _, p := range t.Partitions {
-			if s := asked[kafka.TopicPartition{Topic: t.Topic, Partition: kafka.PartitionID(p.Partition)}]; s != nil && p.ErrorCode == 0 {
-				s.leader.EpochEnd = kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.LeaderEpoch), Offset: kafka.Offset(p.EndOffset)}
-				names = append(names, s.name)
-			}
+	for name, end := range ends {
+		if end.Err == nil {
+			asked[name].leader.EpochEnd = end.EpochOffset
+			names = append(names, name)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
@@ -27,7 +28,7 @@ func (r *remote) acls(ctx context.Context, findings *core.Findings) (acls []core
 		body, err := r.doAny(ctx, r.brokers, req)
 		resp, _ := body.(*kmsg.DescribeACLsResponse)
 		if err == nil {
-			err = responseError(resp.ErrorCode, resp.ErrorMessage)
+			err = rpc.Error(resp.ErrorCode, resp.ErrorMessage)
 		}
 		switch code := errcode.CodeOf(err); {
 		case code == errcode.ClusterAuthorizationFailed:
@@ -121,7 +122,7 @@ func (p *pass) createACLs(ctx context.Context, acls []core.ACL) (map[core.Resour
 			return nil, fmt.Errorf("the controller returned %d results for %d ACLs", len(results), len(chunk))
 		}
 		for i, a := range chunk {
-			err := responseError(results[i].ErrorCode, results[i].ErrorMessage)
+			err := rpc.Error(results[i].ErrorCode, results[i].ErrorMessage)
 			switch code := errcode.CodeOf(err); {
 			case code == errcode.SecurityDisabled, code == errcode.ClusterAuthorizationFailed:
 				return nil, err

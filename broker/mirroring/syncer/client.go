@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -42,12 +43,13 @@ func newClient(dial func(context.Context, kafka.Endpoint) (*link.Conn, error), g
 }
 
 // do sends one request.
-func (c *client) do(ctx context.Context, to kafka.Endpoint, req kmsg.Request) (resp kmsg.Response, err error) {
-	err = c.with(ctx, to, func(conn *link.Conn) error {
-		resp, err = send(ctx, conn, req)
-		return err
-	})
-	return resp, err
+func (c *client) do(ctx context.Context, to kafka.Endpoint, req kmsg.Request) (kmsg.Response, error) {
+	return c.doAny(ctx, []kafka.Endpoint{to}, req)
+}
+
+// sendTo returns do for one broker.
+func (c *client) sendTo(to kafka.Endpoint) rpc.Do {
+	return func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return c.do(ctx, to, req) }
 }
 
 // doAny sends a request to the first of the brokers that responds.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
@@ -188,7 +189,7 @@ func (p *pass) deleteCopiedACLs(ctx context.Context, groups []string, inUse bool
 			return err
 		}
 		for _, result := range body.(*kmsg.DeleteACLsResponse).Results {
-			err = cmp.Or(err, responseError(result.ErrorCode, result.ErrorMessage))
+			err = cmp.Or(err, rpc.Error(result.ErrorCode, result.ErrorMessage))
 		}
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/aging"
 	"kvorum/metadatalog/image"
@@ -206,7 +207,7 @@ func (p *pass) alterGroupConfigs(ctx context.Context, name string, changes map[s
 		return err
 	}
 	for _, result := range body.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-		if err := responseError(result.ErrorCode, result.ErrorMessage); errcode.CodeOf(err) == errcode.GroupAuthorizationFailed {
+		if err := rpc.Error(result.ErrorCode, result.ErrorMessage); errcode.CodeOf(err) == errcode.GroupAuthorizationFailed {
 			return errors.New("this cluster does not allow ALTER_CONFIGS on the group; grant it to the principal of its brokers")
 		} else if err != nil {
 			return fmt.Errorf("this cluster's controller rejected them: %q", explainLocal(err).Error())

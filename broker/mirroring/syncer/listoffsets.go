@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/listoffsets"
@@ -50,7 +48,7 @@ func (c *client) listOffsets(ctx context.Context, leaders byLeader, at position)
 		for _, tp := range leaders[leader] {
 			req.Add(tp, kafka.NoEpoch, at.timestamp)
 		}
-		results, err := req.Send(ctx, func(ctx context.Context, req kmsg.Request) (kmsg.Response, error) { return c.do(ctx, leader, req) })
+		results, err := req.Send(ctx, c.sendTo(leader))
 		mu.Lock()
 		defer mu.Unlock()
 		for tp, r := range results {

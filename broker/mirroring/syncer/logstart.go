@@ -3,11 +3,11 @@ package syncer
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/source"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
@@ -63,12 +63,7 @@ func (p *pass) followLogStarts(ctx context.Context, planned map[kafka.TopicParti
 	err := forEach(maps.Keys(byBroker), func(leader kafka.Endpoint) (failure error) {
 		for some := range slices.Chunk(byBroker[leader], logStartsPerRequest) {
 			req := mirror.SyncRequest{Mirror: p.name, LogStarts: some}
-			document, _ := json.Marshal(req) // Numbers and IDs always encode.
-			body, err := p.local.do(ctx, leader, protocol.NewDocumentRequest(protocol.KeySyncMirror, req.Subject(), document))
-			if resp, _ := body.(*protocol.DocumentResponse); err == nil {
-				err = responseError(resp.ErrorCode, resp.ErrorMessage)
-			}
-			if err != nil {
+			if _, err := rpc.Document(ctx, p.local.sendTo(leader), protocol.KeySyncMirror, req.Subject(), req, nil); err != nil {
 				failure = fmt.Errorf("broker %s: %w", leader, explainLocal(err))
 			}
 		}

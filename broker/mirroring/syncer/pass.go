@@ -3,15 +3,14 @@ package syncer
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/config"
-	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
@@ -209,29 +208,9 @@ func (p *pass) report(ctx context.Context, topics []mirror.SourceTopic) error {
 	})
 }
 
-func (p *pass) sendReport(ctx context.Context, r mirror.Report) (result mirror.ReportResult, _ error) {
-	document, err := json.Marshal(r)
-	if err != nil {
-		return result, err
-	}
-	body, err := p.cfg.Controller(ctx, protocol.NewDocumentRequest(protocol.KeyReportMirror, "", document))
-	if err != nil {
-		return result, err
-	}
-	resp := body.(*protocol.DocumentResponse)
-	if err := responseError(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return result, err
-	}
-	err = jsondoc.Decode(resp.Document, &result)
+func (p *pass) sendReport(ctx context.Context, r mirror.Report) (result mirror.ReportResult, err error) {
+	_, err = rpc.Document(ctx, p.cfg.Controller, protocol.KeyReportMirror, "", r, &result)
 	return result, err
-}
-
-// responseError returns the error in a response, with the message if it has one.
-func responseError(code int16, message *string) error {
-	if code != 0 && message != nil && *message != "" {
-		return errcode.New(errcode.Code(code), "%.500s", *message)
-	}
-	return errcode.Code(code).Err()
 }
 
 // confirm describes topics again, and returns those that are still being mirrored from the same source topic. What was read from the source before the

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
@@ -202,21 +203,13 @@ func (s *Source) listOffsetAs(ctx context.Context, replica kafka.BrokerID, times
 
 // epochEnd sends OffsetForLeaderEpoch to the leader.
 func (s *Source) epochEnd(ctx context.Context, epoch kafka.LeaderEpoch) (kafka.EpochOffset, error) {
-	req, name := kmsg.NewPtrOffsetForLeaderEpochRequest(), s.partition.Name()
-	req.ReplicaID = int32(s.client.Self)
-	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: name.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
-		{Partition: int32(name.Partition), CurrentLeaderEpoch: int32(s.epoch), LeaderEpoch: int32(epoch)},
-	}}}
-	resp, err := s.send(ctx, req)
-	if err != nil {
-		return noOffset, err
+	name := s.partition.Name()
+	ends, err := rpc.EpochEnds(ctx, s.send, s.client.Self, map[kafka.TopicPartition]rpc.EpochQuery{name: {Current: s.epoch, Wanted: epoch}})
+	end, found := ends[name]
+	if !found {
+		return noOffset, cmp.Or(err, errors.New("the OffsetForLeaderEpoch response does not contain the partition"))
 	}
-	response, ok := resp.(*kmsg.OffsetForLeaderEpochResponse)
-	if !ok || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return noOffset, errors.New("the OffsetForLeaderEpoch response does not contain exactly one partition")
-	}
-	found := &response.Topics[0].Partitions[0]
-	return kafka.EpochOffset{Epoch: kafka.LeaderEpoch(found.LeaderEpoch), Offset: kafka.Offset(found.EndOffset)}, errcode.Code(found.ErrorCode).Err()
+	return end.EpochOffset, end.Err
 }
 
 // LogSize returns the size of a broker's local log in bytes, or 0 if the broker does not report it. DescribeLogDirs needs DESCRIBE on the cluster,
