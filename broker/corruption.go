@@ -9,15 +9,11 @@ import (
 	"kvorum/broker/storage"
 )
 
-var corruptionMetrics = []metric[int64]{
-	gauge("kvorum_log_damaged_position",
-		"Byte position of a corrupt batch in its segment file, for each partition with detected corruption. -1 if the corruption is not in a segment.",
-		func(at int64) int64 { return at }, "topic", "partition", "segment", "offset"),
-}
+var corruptionMetric = gaugeFamily("kvorum_log_damaged_position",
+	"Byte position of a corrupt batch in its segment file, for each partition with detected corruption. -1 if the corruption is not in a segment.",
+	"topic", "partition", "segment", "offset")
 
-var rebuildMetrics = []metric[int64]{
-	counter("kvorum_log_file_rebuilds_total", "Rebuilds of corrupt or missing indexes, snapshots and checkpoints.", func(n int64) int64 { return n }),
-}
+var rebuildMetric = counterFamily("kvorum_log_file_rebuilds_total", "Rebuilds of corrupt or missing indexes, snapshots and checkpoints.")
 
 var repairMetrics = []metric[repair.Status]{
 	gauge("kvorum_log_corrupt_ranges", "Corrupt ranges of offsets that have not been repaired.", func(s repair.Status) int64 { return int64(len(s.Open)) }),
@@ -43,7 +39,7 @@ func (c collector) corruption(out chan<- prometheus.Metric, all []storage.Corrup
 		if d.Segment < 0 {
 			at = -1
 		}
-		collect(out, corruptionMetrics, at, d.Partition.Topic, strconv.Itoa(int(d.Partition.Partition)),
+		corruptionMetric.emit(out, at, d.Partition.Topic, strconv.Itoa(int(d.Partition.Partition)),
 			strconv.FormatInt(int64(d.Segment), 10), strconv.FormatInt(int64(d.From), 10))
 	}
 }

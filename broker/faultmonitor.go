@@ -54,17 +54,7 @@ var faultMetrics = []metric[*Broker]{
 	gauge("kvorum_broker_parked_peers", "Leaders and followers with which all replica fetches are parked, because the shared partitions are idle.",
 		func(b *Broker) int { return b.faults.ParkedPeers() }),
 	gauge("kvorum_broker_redirecting_clients", "1 if the broker sends clients to other brokers because it is isolated or has a stalled disk, otherwise 0.",
-		func(b *Broker) int {
-			if b.redirector.State() != nil {
-				return 1
-			}
-			return 0
-		}),
+		func(b *Broker) int { return flag(b.redirector.State() != nil) }),
 	gauge("kvorum_broker_lease_expired", "1 if the broker's metadata may be stale, so that acks=1 writes wait for the in-sync followers, otherwise 0.",
-		func(b *Broker) int {
-			if b.replicas.LeaseExpired() {
-				return 1
-			}
-			return 0
-		}),
+		func(b *Broker) int { return flag(b.replicas.LeaseExpired()) }),
 }

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"context"
-	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -13,9 +13,6 @@ import (
 	"kvorum/broker/coordinator/group"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/protocol/errcode"
-	"kvorum/protocol/listoffsets"
-	"kvorum/security/link"
 )
 
 // Consumer group lag is exported under the metric names of kafka_exporter. Each broker reports the groups that it coordinates, so every group appears
@@ -103,77 +100,17 @@ func emitLags(groups []group.Summary, ends map[kafka.TopicPartition]kafka.Offset
 
 // logEnds returns the high watermarks of all partitions for which the groups have committed offsets.
 func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []group.Summary) map[kafka.TopicPartition]kafka.Offset {
-	wanted := map[kafka.BrokerID]map[kafka.TopicPartition]bool{}
+	queries := map[group.LeaderQuery]bool{}
 	for _, g := range groups {
 		for tp := range g.Offsets {
-			t := im.TopicByName(tp.Topic)
-			if t == nil || t.Partition(tp.Partition) == nil {
-				continue // deleted
+			if t := im.TopicByName(tp.Topic); t != nil && t.Partition(tp.Partition) != nil {
+				queries[group.LeaderQuery{TopicPartition: tp, Leader: t.Partition(tp.Partition).Leader}] = true
 			}
-			leader := t.Partition(tp.Partition).Leader
-			if wanted[leader] == nil {
-				wanted[leader] = map[kafka.TopicPartition]bool{}
-			}
-			wanted[leader][tp] = true
 		}
 	}
 	ends := map[kafka.TopicPartition]kafka.Offset{}
-	for tp := range wanted[kafka.BrokerID(b.cfg.Node.ID)] {
-		if p, err := b.replicas.Lookup(tp); err == nil {
-			ends[tp] = p.HighWatermark()
-		}
+	for q, found := range b.leaders.HighWatermarks(ctx, slices.Collect(maps.Keys(queries))) {
+		ends[q.TopicPartition] = found.Offset
 	}
-	delete(wanted, kafka.BrokerID(b.cfg.Node.ID))
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for leader, of := range wanted {
-		address, ok := b.peerEndpoint(im, leader)
-		if !ok {
-			continue
-		}
-		wg.Go(func() {
-			found, err := b.requestEnds(ctx, address, of)
-			if err != nil {
-				b.logger.Debug("failed to fetch end offsets from broker", "broker", leader, "error", err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			maps.Copy(ends, found)
-		})
-	}
-	wg.Wait()
 	return ends
-}
-
-// peerEndpoint returns the inter-broker endpoint of a broker. It returns false if the broker has no such endpoint or is fenced.
-func (b *Broker) peerEndpoint(im *image.Image, id kafka.BrokerID) (kafka.Endpoint, bool) {
-	peer := im.Broker(id)
-	at, ok := peer.Endpoint(b.cfg.Node.Broker.InterBroker)
-	return at, ok && !peer.Fenced
-}
-
-// requestEnds requests high watermarks from a leader, in the same way as a consumer.
-func (b *Broker) requestEnds(
-	ctx context.Context, address kafka.Endpoint, of map[kafka.TopicPartition]bool,
-) (map[kafka.TopicPartition]kafka.Offset, error) {
-	c, err := link.Open(ctx, address, b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-metrics", b.cfg.Node.ID)))
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	var req listoffsets.Request
-	for tp := range of {
-		req.Add(tp, kafka.NoEpoch, listoffsets.Latest)
-	}
-	results, err := req.Send(ctx, c.Do)
-	if err != nil {
-		return nil, err
-	}
-	ends := make(map[kafka.TopicPartition]kafka.Offset, len(of))
-	for tp, r := range results {
-		if r.Code == errcode.None {
-			ends[tp] = r.Offset
-		}
-	}
-	return ends, nil
 }

@@ -26,10 +26,30 @@ import (
 // the MBean name, all in snake case. A meter (...PerSec) becomes a counter (..._total). docs/reference/metrics.md has the full table. Metrics that
 // are specific to kvorum start with "kvorum_".
 
-// metric describes a value that is read from a T.
-type metric[T any] struct {
+// family describes a metric whose values are passed to emit.
+type family struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
+}
+
+func gaugeFamily(name, help string, labels ...string) family {
+	return family{prometheus.NewDesc(name, help, labels, nil), prometheus.GaugeValue}
+}
+
+func counterFamily(name, help string, labels ...string) family {
+	return family{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue}
+}
+
+// emit emits a value with the given labels, unless it is unknown.
+func (f family) emit[N number](out chan<- prometheus.Metric, value N, labels ...string) {
+	if !math.IsNaN(float64(value)) {
+		out <- prometheus.MustNewConstMetric(f.desc, f.kind, float64(value), escaped(labels)...)
+	}
+}
+
+// metric describes a value that is read from a T.
+type metric[T any] struct {
+	family
 	read func(T) float64
 }
 
@@ -37,11 +57,11 @@ type metric[T any] struct {
 type number interface{ ~int | ~int64 | ~float64 }
 
 func gauge[T any, N number](name, help string, read func(T) N, labels ...string) metric[T] {
-	return metric[T]{prometheus.NewDesc(name, help, labels, nil), prometheus.GaugeValue, func(from T) float64 { return float64(read(from)) }}
+	return metric[T]{gaugeFamily(name, help, labels...), func(from T) float64 { return float64(read(from)) }}
 }
 
 func counter[T any](name, help string, read func(T) int64, labels ...string) metric[T] {
-	return metric[T]{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue, func(from T) float64 { return float64(read(from)) }}
+	return metric[T]{counterFamily(name, help, labels...), func(from T) float64 { return float64(read(from)) }}
 }
 
 // known returns a value for a gauge, which is absent unless ok is true.
@@ -219,20 +239,17 @@ var (
 		groupsIn(groupcore.PreparingRebalance, "preparing_rebalance"), groupsIn(groupcore.CompletingRebalance, "completing_rebalance"),
 		groupsIn(groupcore.Stable, "stable"), groupsIn(groupcore.Dead, "dead"), groupsIn(groupcore.Empty, "empty"),
 	}
-	protocolMetrics = []metric[int]{
-		gauge("kafka_group_coordinator_group_count", "Groups managed by this coordinator, by protocol.",
-			func(n int) int { return n }, "protocol"),
-	}
+	protocolMetric = gaugeFamily("kafka_group_coordinator_group_count", "Groups managed by this coordinator, by protocol.", "protocol")
 	// stateMetrics is keyed by group protocol.
-	stateMetrics = map[string][]metric[int]{
+	stateMetrics = map[string]family{
 		"classic": groupsByState("classic"), "consumer": groupsByState("consumer"), "streams": groupsByState("streams"),
 		"share": groupsByState("share"),
 	}
 )
 
-func groupsByState(protocol string) []metric[int] {
-	return []metric[int]{gauge("kafka_group_coordinator_"+protocol+"_group_count",
-		"Groups that use the "+protocol+" protocol and are managed by this coordinator, by state.", func(n int) int { return n }, "state")}
+func groupsByState(protocol string) family {
+	return gaugeFamily("kafka_group_coordinator_"+protocol+"_group_count",
+		"Groups that use the "+protocol+" protocol and are managed by this coordinator, by state.", "state")
 }
 
 func groupsIn(phase groupcore.Phase, name string) metric[*groupcore.Counts] {
@@ -242,20 +259,14 @@ func groupsIn(phase groupcore.Phase, name string) metric[*groupcore.Counts] {
 
 // lifecycleStats holds the broker's lifecycle state and its progress in the metadata log.
 type lifecycleStats struct {
-	state                  core.State
-	offset                 kafka.Offset
-	timestampMs            int64
-	secondsSinceController float64
-	fenced                 int
-	unconfirmed            int
-	waits                  int
+	Health
+	state       core.State
+	timestampMs int64
+	waits       bool
 }
 
-var unansweredMetrics = []metric[int64]{
-	counter("kvorum_broker_controller_requests_unanswered_total",
-		"Requests from this broker and its clients that got no response from an active controller in time.",
-		func(n int64) int64 { return n }, "request"),
-}
+var unansweredMetric = counterFamily("kvorum_broker_controller_requests_unanswered_total",
+	"Requests from this broker and its clients that got no response from an active controller in time.", "request")
 
 // unanswered returns the number of requests that got no response from a controller, by request name.
 func (b *Broker) unanswered() map[string]int64 {
@@ -272,7 +283,7 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 		"State of the broker: 1 starting, 2 recovery, 3 running, 6 pending controlled shutdown, 7 shutting down.",
 		func(f lifecycleStats) int { return int(f.state) }),
 	gauge("kafka_broker_metadata_last_applied_record_offset", "Offset of the last metadata record that this broker applied.",
-		func(f lifecycleStats) kafka.Offset { return f.offset }),
+		func(f lifecycleStats) kafka.Offset { return f.Offset }),
 	gauge("kafka_broker_metadata_last_applied_record_timestamp", "Timestamp of the last applied metadata record, in milliseconds since the Unix epoch.",
 		func(f lifecycleStats) float64 { return known(f.timestampMs, f.timestampMs > 0) }),
 	gauge("kafka_broker_metadata_last_applied_record_lag_ms", "Age of the last applied metadata record in milliseconds.",
@@ -280,15 +291,15 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 			return known(max(0, time.Now().UnixMilli()-f.timestampMs), f.timestampMs > 0)
 		}),
 	gauge("kvorum_broker_seconds_since_controller", "Seconds since an active controller last responded to a heartbeat from this broker.",
-		func(f lifecycleStats) float64 { return known(f.secondsSinceController, f.secondsSinceController >= 0) }),
+		func(f lifecycleStats) float64 { return known(f.SecondsSinceController, f.SecondsSinceController >= 0) }),
 	gauge("kvorum_broker_unconfirmed_metadata",
 		"1 if the broker started without a controller and still serves from its local copy of the metadata log, otherwise 0.",
-		func(f lifecycleStats) int { return f.unconfirmed }),
+		func(f lifecycleStats) int { return flag(f.Unconfirmed) }),
 	gauge("kvorum_broker_waits_for_controller",
 		"1 if no controller has responded since startup and the broker cannot serve without one, otherwise 0. /ready reports the reason.",
-		func(f lifecycleStats) int { return f.waits }),
+		func(f lifecycleStats) int { return flag(f.waits) }),
 	gauge("kvorum_broker_fenced", "1 if the broker is fenced and cannot lead partitions, otherwise 0.",
-		func(f lifecycleStats) int { return f.fenced }),
+		func(f lifecycleStats) int { return flag(f.Fenced) }),
 }
 
 var certificateMetrics = []metric[*secure.Server]{
@@ -314,7 +325,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	collect(out, faultMetrics, c.b)
 	collect(out, lifecycleMetrics, c.b.lifecycleStats())
 	for name, n := range c.b.unanswered() {
-		collect(out, unansweredMetrics, n, name)
+		unansweredMetric.emit(out, n, name)
 	}
 	c.b.handlers.EachTopic(func(topic string, t *handler.TopicCounts) {
 		collect(out, topicMetrics, t, topic)
@@ -323,9 +334,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		}
 	})
 	collect(out, replicaMetrics, c.b.services.replicas.Counts())
-	for _, certificate := range c.b.certificates {
-		collect(out, certificateMetrics, certificate, certificate.Listener())
-	}
+	Certificates(c.b.certificates).Collect(out)
 	c.logs(out)
 	c.setAside(out)
 	c.strays(out)
@@ -346,17 +355,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 }
 
 func (b *Broker) lifecycleStats() lifecycleStats {
-	h, at := b.Health(), b.visible.Load().At()
-	f := lifecycleStats{state: b.State(), offset: at.Offset, timestampMs: at.TimestampMs, secondsSinceController: h.SecondsSinceController}
-	if h.Fenced {
-		f.fenced = 1
-	}
-	if h.Unconfirmed {
-		f.unconfirmed = 1
-	}
-	if b.waitReason.Load() != nil && f.state != core.Running && h.SecondsSinceController < 0 {
-		f.waits = 1
-	}
+	f := lifecycleStats{Health: b.Health(), state: b.State(), timestampMs: b.visible.Load().At().TimestampMs}
+	f.waits = b.waitReason.Load() != nil && f.state != core.Running && f.SecondsSinceController < 0
 	return f
 }
 
@@ -371,7 +371,7 @@ func (c collector) logs(out chan<- prometheus.Metric) {
 		collect(out, walMetrics, stats, path)
 	}
 	c.corruption(out, dirs.CorruptLogs())
-	collect(out, rebuildMetrics, dirs.Rebuilds())
+	rebuildMetric.emit(out, dirs.Rebuilds())
 	collect(out, repairMetrics, c.b.replicas.Repairs().Status())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {
 		return
@@ -399,16 +399,18 @@ func (c collector) groups(out chan<- prometheus.Metric) {
 		return
 	}
 	collect(out, groupMetrics, &counts)
-	collect(out, protocolMetrics, counts.ClassicGroups(), "classic")
+	protocolMetric.emit(out, counts.ClassicGroups(), "classic")
 	for kind, n := range counts.ByType {
-		collect(out, protocolMetrics, n, kind)
+		protocolMetric.emit(out, n, kind)
 	}
 	for phase, n := range counts.Classic {
-		collect(out, stateMetrics["classic"], n, groupcore.Phase(phase).String())
+		stateMetrics["classic"].emit(out, n, groupcore.Phase(phase).String())
 	}
 	for kind, states := range counts.States {
 		for state, n := range states {
-			collect(out, stateMetrics[kind], n, state)
+			if byState, ok := stateMetrics[kind]; ok {
+				byState.emit(out, n, state)
+			}
 		}
 	}
 }

@@ -27,36 +27,37 @@ var (
 	}
 )
 
-func mirrorDesc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc(name, help, append([]string{"mirror"}, labels...), nil)
+func mirrorGauge(name, help string, labels ...string) family {
+	return gaugeFamily(name, help, append([]string{"mirror"}, labels...)...)
 }
 
 // The metrics of leaders.
 var (
-	mirrorBytes        = mirrorDesc("kvorum_mirror_bytes_total", "Bytes that this broker has mirrored as a leader.")
-	mirrorPartitions   = mirrorDesc("kvorum_mirror_partitions", "Mirrored partitions that this broker leads, by state.", "state")
-	mirrorFetchFailing = mirrorDesc("kvorum_mirror_fetch_failing_seconds",
+	mirrorBytes        = counterFamily("kvorum_mirror_bytes_total", "Bytes that this broker has mirrored as a leader.", "mirror")
+	mirrorPartitions   = mirrorGauge("kvorum_mirror_partitions", "Mirrored partitions that this broker leads, by state.", "state")
+	mirrorFetchFailing = mirrorGauge("kvorum_mirror_fetch_failing_seconds",
 		"Longest time for which a partition has been retried without success, or 0. Stopped and paused partitions do not count.")
-	mirrorLagUnknown = mirrorDesc("kvorum_mirror_lag_unknown_partitions", "Partitions whose lag is unknown, and whose topics therefore lack a lag series.")
-	mirrorLagRecords = mirrorDesc("kvorum_mirror_lag_records",
+	mirrorLagUnknown = mirrorGauge("kvorum_mirror_lag_unknown_partitions", "Partitions whose lag is unknown, and whose topics therefore lack a lag series.")
+	mirrorLagRecords = mirrorGauge("kvorum_mirror_lag_records",
 		"Offsets that the source had at the last fetch and that are not yet committed here, summed over the partitions that this broker leads.", "topic")
-	mirrorLagSeconds = mirrorDesc("kvorum_mirror_lag_seconds",
+	mirrorLagSeconds = mirrorGauge("kvorum_mirror_lag_seconds",
 		"Longest time since a partition that this broker leads had all records of the source.", "topic")
-	mirrorPartitionLagRecords = mirrorDesc("kvorum_mirror_partition_lag_records",
+	mirrorPartitionLagRecords = mirrorGauge("kvorum_mirror_partition_lag_records",
 		"Offsets that the source had at the last fetch and that are not yet committed here.", "topic", "partition")
-	mirrorPartitionLagSeconds = mirrorDesc("kvorum_mirror_partition_lag_seconds",
+	mirrorPartitionLagSeconds = mirrorGauge("kvorum_mirror_partition_lag_seconds",
 		"Time since the partition had all records of the source.", "topic", "partition")
 )
 
 // The metrics of the coordinator.
 var (
-	mirrorTopics      = mirrorDesc("kvorum_mirror_topics", "Topics of the mirror, by phase.", "phase")
-	mirrorSealing     = mirrorDesc("kvorum_mirror_sealing_seconds", "Age of the oldest promotion or failover that has not completed, or 0.")
-	mirrorSyncFailing = mirrorDesc("kvorum_mirror_sync_failing_seconds",
+	mirrorTopics      = mirrorGauge("kvorum_mirror_topics", "Topics of the mirror, by phase.", "phase")
+	mirrorSealing     = mirrorGauge("kvorum_mirror_sealing_seconds", "Age of the oldest promotion or failover that has not completed, or 0.")
+	mirrorSyncFailing = mirrorGauge("kvorum_mirror_sync_failing_seconds",
 		"Time for which the synchronization of topics, configs, group offsets and ACLs has been failing, or 0.")
-	mirrorSyncAge    = mirrorDesc("kvorum_mirror_sync_age_seconds", "Time since a synchronization last succeeded.")
-	mirrorOffsetsAge = mirrorDesc("kvorum_mirror_group_offsets_age_seconds", "Time since the offsets of all consumer groups were last copied.")
-	mirrorFindings   = mirrorDesc("kvorum_mirror_findings", "Findings of the latest synchronization, such as configs that wait for confirmation, by kind.", "kind")
+	mirrorSyncAge    = mirrorGauge("kvorum_mirror_sync_age_seconds", "Time since a synchronization last succeeded.")
+	mirrorOffsetsAge = mirrorGauge("kvorum_mirror_group_offsets_age_seconds", "Time since the offsets of all consumer groups were last copied.")
+	mirrorFindings   = mirrorGauge("kvorum_mirror_findings",
+		"Findings of the latest synchronization, such as configs that wait for confirmation, by kind.", "kind")
 )
 
 // mirrorScrape exports the description of the mirrors for one scrape.
@@ -77,7 +78,7 @@ func (c collector) mirrors(out chan<- prometheus.Metric) {
 func (s *mirrorScrape) export(d mirror.Description) {
 	for i := range d.Mirrors {
 		m := &d.Mirrors[i]
-		s.out <- prometheus.MustNewConstMetric(mirrorBytes, prometheus.CounterValue, float64(m.BrokerBytes), escaped([]string{m.Name})...)
+		mirrorBytes.emit(s.out, m.BrokerBytes, m.Name)
 		s.states(m)
 		s.lags(m)
 		if m.Coordinator == d.Broker {
@@ -90,17 +91,13 @@ func (s *mirrorScrape) export(d mirror.Description) {
 }
 
 // count exports a gauge, unless n is negative, which means unknown.
-func (s *mirrorScrape) count(desc *prometheus.Desc, n int64, labels ...string) {
-	if n >= 0 {
-		s.out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), escaped(labels)...)
-	}
+func (s *mirrorScrape) count(f family, n int64, labels ...string) {
+	f.emit(s.out, known(n, n >= 0), labels...)
 }
 
 // seconds is like count, for a duration in milliseconds.
-func (s *mirrorScrape) seconds(desc *prometheus.Desc, ms int64, labels ...string) {
-	if ms >= 0 {
-		s.out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(ms)/1000, escaped(labels)...)
-	}
+func (s *mirrorScrape) seconds(f family, ms int64, labels ...string) {
+	f.emit(s.out, known(float64(ms)/1000, ms >= 0), labels...)
 }
 
 func (s *mirrorScrape) states(m *mirror.MirrorStatus) {

@@ -50,16 +50,16 @@ var partitionMetrics = []metric[leaderPartition]{
 }
 
 var (
-	topicPartitions = prometheus.NewDesc("kafka_topic_partitions", "Number of partitions of the topic.", []string{"topic"}, nil)
-	brokerInfo      = prometheus.NewDesc("kafka_broker_info", "Always 1. Each broker reports its own ID and address.", []string{"id", "address"}, nil)
-	brokerCount     = prometheus.NewDesc("kafka_brokers", "Number of unfenced brokers, reported by the unfenced broker with the lowest ID.", nil, nil)
+	topicPartitions = gaugeFamily("kafka_topic_partitions", "Number of partitions of the topic.", "topic")
+	brokerInfo      = gaugeFamily("kafka_broker_info", "Always 1. Each broker reports its own ID and address.", "id", "address")
+	brokerCount     = gaugeFamily("kafka_brokers", "Number of unfenced brokers, reported by the unfenced broker with the lowest ID.")
 )
 
 // cluster exports this broker's part of the metrics that kafka_exporter would report for the whole cluster.
 func (b *Broker) cluster(out chan<- prometheus.Metric, im *image.Image) {
 	self := kafka.BrokerID(b.cfg.Node.ID)
-	if at, ok := b.peerEndpoint(im, self); ok {
-		out <- prometheus.MustNewConstMetric(brokerInfo, prometheus.GaugeValue, 1, strconv.Itoa(int(self)), at.String())
+	if at, ok := im.Broker(self).Endpoint(b.cfg.Node.Broker.InterBroker); ok && !im.Broker(self).Fenced {
+		brokerInfo.emit(out, 1, strconv.Itoa(int(self)), at.String())
 	}
 	var alive []kafka.BrokerID
 	for other := range im.Brokers() {
@@ -68,7 +68,7 @@ func (b *Broker) cluster(out chan<- prometheus.Metric, im *image.Image) {
 		}
 	}
 	if len(alive) > 0 && slices.Min(alive) == self {
-		out <- prometheus.MustNewConstMetric(brokerCount, prometheus.GaugeValue, float64(len(alive)))
+		brokerCount.emit(out, len(alive))
 	}
 	if !b.cfg.Node.Broker.PartitionMetrics {
 		return
@@ -79,7 +79,7 @@ func (b *Broker) cluster(out chan<- prometheus.Metric, im *image.Image) {
 				continue
 			}
 			if id == 0 {
-				out <- prometheus.MustNewConstMetric(topicPartitions, prometheus.GaugeValue, float64(t.PartitionCount()), t.Name)
+				topicPartitions.emit(out, t.PartitionCount(), t.Name)
 			}
 			p, err := b.replicas.Lookup(kafka.TopicPartition{Topic: t.Name, Partition: id})
 			if err != nil {

@@ -70,7 +70,7 @@ func percentOf(size, limit int64) float64 {
 }
 
 func secondsCounter[T any](name, help string, read func(T) time.Duration, labels ...string) metric[T] {
-	return metric[T]{prometheus.NewDesc(name, help, labels, nil), prometheus.CounterValue, func(from T) float64 { return read(from).Seconds() }}
+	return metric[T]{counterFamily(name, help, labels...), func(from T) float64 { return read(from).Seconds() }}
 }
 
 var remoteServiceMetrics = []metric[remote.Stats]{

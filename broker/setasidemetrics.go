@@ -13,13 +13,11 @@ var setAsideMetrics = []metric[rebuild.SetAsideUsage]{
 	gauge("kvorum_set_aside_bytes", "Size of the copies of truncated records.", func(u rebuild.SetAsideUsage) int64 { return u.Bytes }, "committed"),
 }
 
-var blockedTruncationMetrics = []metric[int]{
-	gauge("kvorum_truncation_blocked_replicas", "Replicas that stopped following because they cannot set records aside.", func(n int) int { return n }),
-}
+var blockedTruncationMetric = gaugeFamily("kvorum_truncation_blocked_replicas", "Replicas that stopped following because they cannot set records aside.")
 
 func (c collector) setAside(out chan<- prometheus.Metric) {
 	counts := c.b.replicas.TruncationGuard().Counts()
 	collect(out, setAsideMetrics, counts.Committed, "true")
 	collect(out, setAsideMetrics, counts.PossiblyCommitted, "false")
-	collect(out, blockedTruncationMetrics, counts.Blocked)
+	blockedTruncationMetric.emit(out, counts.Blocked)
 }

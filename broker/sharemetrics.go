@@ -20,24 +20,15 @@ var (
 	shareAcquireTimes = prometheus.NewDesc("kafka_share_group_topic_partitions_acquire_time_seconds",
 		"Time until a ShareFetch acquired records, for requests that acquired any.", []string{"group"}, nil)
 
-	ackMetrics = []metric[int64]{
-		counter("kafka_share_group_record_acknowledgements_total", "Records acknowledged by share group members, by acknowledgement type.",
-			func(n int64) int64 { return n }, "ack_type"),
-	}
+	ackMetric = counterFamily("kafka_share_group_record_acknowledgements_total",
+		"Records acknowledged by share group members, by acknowledgement type.", "ack_type")
 	ackTypes = map[core.AckType]string{core.Accept: "accept", core.Release: "release", core.Reject: "reject", core.Renew: "renew"}
 
-	deadLetterMetrics = []metric[int64]{
-		counter("kafka_share_group_dead_letter_queue_record_count_total", "Records written to dead-letter topics.",
-			func(n int64) int64 { return n }, "group"),
-	}
-	deadLetterRequestMetrics = []metric[int64]{
-		counter("kafka_share_group_dead_letter_queue_total_produce_requests_total", "Attempts to write to dead-letter topics.",
-			func(n int64) int64 { return n }, "group"),
-	}
-	deadLetterFailureMetrics = []metric[int64]{
-		counter("kafka_share_group_dead_letter_queue_failed_produce_requests_total", "Writes to dead-letter topics that were abandoned.",
-			func(n int64) int64 { return n }, "group"),
-	}
+	deadLetterMetric        = counterFamily("kafka_share_group_dead_letter_queue_record_count_total", "Records written to dead-letter topics.", "group")
+	deadLetterRequestMetric = counterFamily("kafka_share_group_dead_letter_queue_total_produce_requests_total",
+		"Attempts to write to dead-letter topics.", "group")
+	deadLetterFailureMetric = counterFamily("kafka_share_group_dead_letter_queue_failed_produce_requests_total",
+		"Writes to dead-letter topics that were abandoned.", "group")
 )
 
 // kafka.server:type=SharePartitionMetrics.
@@ -62,11 +53,8 @@ var shareSessionMetrics = []metric[share.SessionCounts]{
 
 // kafka.server:type=share-coordinator-metrics, and metrics specific to kvorum.
 var (
-	shareWriteMetrics = []metric[int64]{
-		counter("kafka_share_coordinator_write_total", "Share-partition state writes from partition leaders.",
-			func(n int64) int64 { return n }),
-	}
-	shareWriteTimes = prometheus.NewDesc("kafka_share_coordinator_write_latency_seconds",
+	shareWriteMetric = counterFamily("kafka_share_coordinator_write_total", "Share-partition state writes from partition leaders.")
+	shareWriteTimes  = prometheus.NewDesc("kafka_share_coordinator_write_latency_seconds",
 		"Latency of share state write requests, including the write to __share_group_state.", nil, nil)
 )
 
@@ -94,20 +82,20 @@ func (c collector) shares(out chan<- prometheus.Metric) {
 		out <- average(shareAcquireTimes, f.NonEmpty.Load(), time.Duration(f.Waited.Load()).Seconds(), group)
 	}
 	writes, times := c.b.services.shareStates.Writes()
-	collect(out, shareWriteMetrics, writes)
+	shareWriteMetric.emit(out, writes)
 	out <- times.Metric(shareWriteTimes)
 	collect(out, shareCoordinatorMetrics, c.b.services.shareStates.Metrics())
 	for verdict, name := range ackTypes {
-		collect(out, ackMetrics, counts.Acknowledged[verdict].Load(), name)
+		ackMetric.emit(out, counts.Acknowledged[verdict].Load(), name)
 	}
 	for group, n := range c.b.deadLetters.Records.Each {
-		collect(out, deadLetterMetrics, n, group)
+		deadLetterMetric.emit(out, n, group)
 	}
 	for group, n := range c.b.deadLetters.Requests.Each {
-		collect(out, deadLetterRequestMetrics, n, group)
+		deadLetterRequestMetric.emit(out, n, group)
 	}
 	for group, n := range c.b.deadLetters.Failures.Each {
-		collect(out, deadLetterFailureMetrics, n, group)
+		deadLetterFailureMetric.emit(out, n, group)
 	}
 	collect(out, shareSessionMetrics, c.b.shareSessions.Counts())
 	if !c.b.cfg.Node.Broker.PartitionMetrics {

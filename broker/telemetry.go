@@ -38,12 +38,9 @@ var (
 		counter("kvorum_telemetry_dropped_metrics_total", "Pushed metrics that were not added to any aggregate.",
 			func(s *telemetry.Snapshot) int64 { return s.Store.Dropped }),
 	}
-	subscriptionRequestMetrics = []metric[int64]{
-		counter("kvorum_telemetry_subscription_requests_total", "GetTelemetrySubscriptions requests, by error code.", func(n int64) int64 { return n }, "error"),
-	}
-	pushMetrics = []metric[int64]{
-		counter("kvorum_telemetry_pushes_total", "PushTelemetry requests, by error code.", func(n int64) int64 { return n }, "error"),
-	}
+	subscriptionRequestMetric = counterFamily("kvorum_telemetry_subscription_requests_total",
+		"GetTelemetrySubscriptions requests, by error code.", "error")
+	pushMetric       = counterFamily("kvorum_telemetry_pushes_total", "PushTelemetry requests, by error code.", "error")
 	forwarderMetrics = []metric[*otlp.Stats]{
 		counter("kvorum_telemetry_otlp_forwarded_pushes_total", "Pushes that the OTLP receiver accepted.", func(s *otlp.Stats) int64 { return s.Forwarded }),
 		counter("kvorum_telemetry_otlp_failed_requests_total", "Failed requests to the OTLP receiver, including those that were retried.",
@@ -53,17 +50,15 @@ var (
 		gauge("kvorum_telemetry_otlp_queue_bytes", "Size of the pushes that are waiting to be forwarded. The limit is 32 MiB.",
 			func(s *otlp.Stats) int { return s.QueueBytes }),
 	}
-	forwarderDropMetrics = []metric[int64]{
-		counter("kvorum_telemetry_otlp_dropped_pushes_total", "Pushes that were not forwarded, by reason.", func(n int64) int64 { return n }, "reason"),
-	}
+	forwarderDropMetric = counterFamily("kvorum_telemetry_otlp_dropped_pushes_total", "Pushes that were not forwarded, by reason.", "reason")
 )
 
 // The aggregates of the metrics that clients push. The name of a client's metric is a label, so a client cannot create or imitate a metric family.
 var (
 	aggregateLabels      = []string{"client_id", "client_software_name", "metric", "principal"} // sorted, as in a scrape
 	clientCounterMetrics = []metric[*core.Series]{{
-		desc: prometheus.NewDesc("kvorum_client_counter_total", "Total increase of a counter that clients push.", aggregateLabels, nil),
-		kind: prometheus.CounterValue, read: func(s *core.Series) float64 { return s.Sum },
+		family: counterFamily("kvorum_client_counter_total", "Total increase of a counter that clients push.", aggregateLabels...),
+		read:   func(s *core.Series) float64 { return s.Sum },
 	}}
 	clientGaugeMetrics = []metric[*core.Series]{
 		gauge("kvorum_client_gauge_summed", "Sum of the latest data points of a gauge that clients push.",
@@ -118,15 +113,15 @@ func (c collector) telemetry(out chan<- prometheus.Metric) {
 	snapshot := c.b.telemetry.Snapshot()
 	collect(out, telemetryMetrics, &snapshot)
 	for code, n := range snapshot.Gets {
-		collect(out, subscriptionRequestMetrics, n, code.String())
+		subscriptionRequestMetric.emit(out, n, code.String())
 	}
 	for code, n := range snapshot.Pushes {
-		collect(out, pushMetrics, n, code.String())
+		pushMetric.emit(out, n, code.String())
 	}
 	if stats := snapshot.Forwarder; stats != nil {
 		collect(out, forwarderMetrics, stats)
-		collect(out, forwarderDropMetrics, stats.QueueFull, "queue_full")
-		collect(out, forwarderDropMetrics, stats.Failed, "request_failed")
+		forwarderDropMetric.emit(out, stats.QueueFull, "queue_full")
+		forwarderDropMetric.emit(out, stats.Failed, "request_failed")
 	}
 	for i := range snapshot.Series {
 		collectAggregate(out, &snapshot.Series[i])
