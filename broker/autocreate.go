@@ -246,9 +246,7 @@ func (a *autoCreate) topic(name string) kmsg.CreateTopicsRequestTopic {
 		}
 	}
 	for _, c := range configs {
-		entry := kmsg.NewCreateTopicsRequestTopicConfig()
-		entry.Name, entry.Value = c[0], &c[1]
-		t.Configs = append(t.Configs, entry)
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: c[0], Value: &c[1]})
 	}
 	return t
 }

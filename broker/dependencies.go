@@ -23,4 +23,9 @@ func (b *Broker) AwaitsOAuthKeys() bool {
 }
 
 // Redact hides the values of config providers in a text, including the values of dynamic configs.
-func (b *Broker) Redact(text string) string { return b.redact(text) }
+func (b *Broker) Redact(text string) string {
+	if layers := b.layers.Load(); layers != nil {
+		return layers.Redact(text)
+	}
+	return text
+}

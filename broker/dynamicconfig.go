@@ -92,14 +92,6 @@ func (b *Broker) configProblems() []problem.Problem {
 	return all
 }
 
-// redact hides the values of config providers in a text for the log.
-func (b *Broker) redact(text string) string {
-	if layers := b.layers.Load(); layers != nil {
-		return layers.Redact(text)
-	}
-	return text
-}
-
 func tuning(r config.Running) logdirs.Tuning {
 	return logdirs.Tuning{
 		RecoveryThreads: r.RecoveryThreads, ProducerExpirationMs: r.ProducerExpiration.Milliseconds(), Cleaner: storage.CleanerOptions(r.Cleaner),

@@ -19,6 +19,15 @@ func (c *Config) linkOptions(peer, clientID string) link.Options {
 	return link.Options{Dial: c.Dialer.Dial, ClientID: clientID, Peer: peer, MaxResponse: maxResponseBytes, Negotiate: true}
 }
 
+// brokerDialer returns a function that connects to another broker's inter-broker listener, with a client ID that names the purpose of the connections.
+func (c *Config) brokerDialer(purpose string) func(context.Context, kafka.Endpoint) (*link.Conn, error) {
+	own, options := c.Node.Broker.InterBrokerListener(), c.linkOptions("broker", fmt.Sprintf("broker-%d-%s", c.Node.ID, purpose))
+	return func(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
+		to.Listener, to.Security = own.Name, own.Security // as in Apache Kafka, the local config determines the security protocol
+		return link.Open(ctx, to, options)
+	}
+}
+
 // peers implements follower.Peers. It connects to other brokers on the listener named by inter.broker.listener.name.
 type peers struct {
 	listener config.Listener

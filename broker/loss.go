@@ -4,9 +4,9 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"sync"
 
 	groupcore "kvorum/broker/coordinator/group/core"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/ledger"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -78,28 +78,25 @@ func (i incarnations) MayHaveLost(topic string) bool { return i.broker.identity.
 // Unflushed implements replica.Incarnations.
 func (i incarnations) Unflushed(topics []string) { i.broker.incarnationFiles.RecordUnflushed(topics) }
 
-// registrationWatch is a publisher that calls found for every image that contains the broker's registration.
-type registrationWatch struct {
-	incarnations
-	found func()
-}
+// imageWatch is a publisher that passes each image to a function, for the steps of the startup that precede the broker's own publisher.
+type imageWatch struct{ seen func(*image.Image) }
 
 // Name implements loader.Publisher.
-func (*registrationWatch) Name() string { return "registration" }
+func (*imageWatch) Name() string { return "startup" }
 
 // Publish implements loader.Publisher.
-func (w *registrationWatch) Publish(_ *image.Changes, im *image.Image, _ replay.Manifest) {
-	if w.Registered(im) {
-		w.found()
-	}
-}
+func (w *imageWatch) Publish(_ *image.Changes, im *image.Image, _ replay.Manifest) { w.seen(im) }
 
 // waitRegistered waits until the metadata contains the registration of this incarnation. An earlier image can name the
 // broker as leader of a log that has lost its tail. The broker would then start that leader epoch in the short log, which
 // would outrank the complete logs of other replicas in an election.
 func (b *Broker) waitRegistered(ctx context.Context) error {
-	registered := make(chan struct{})
-	w := &registrationWatch{incarnations{b}, sync.OnceFunc(func() { close(registered) })}
+	registered := make(chan struct{}, 1)
+	w := &imageWatch{func(im *image.Image) {
+		if (incarnations{b}).Registered(im) {
+			loop.Wake(registered)
+		}
+	}}
 	if err := b.source.AddPublisher(ctx, w); err != nil {
 		return err
 	}

@@ -2,26 +2,18 @@ package broker
 
 import (
 	"context"
-	"fmt"
 
 	"kvorum/broker/mirroring/syncer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/security/link"
 )
 
 // newMirrorSync returns the coordinator of the mirrors that select this broker.
 func (b *Broker) newMirrorSync() *syncer.Syncer {
 	node := b.cfg.Node
-	at := node.Broker.InterBrokerListener()
-	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-mirror-sync", node.ID))
 	return syncer.New(syncer.Config{
 		Self: kafka.BrokerID(node.ID), ClusterID: b.cfg.ClusterID, Images: b.visible, Layers: func() config.Layers { return *b.layers.Load() },
-		OffsetsRetention: node.Broker.Group.OffsetsRetention, Listener: at.Name,
-		Dial: func(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
-			to.Listener, to.Security = at.Name, at.Security
-			return link.Open(ctx, to, options)
-		},
+		OffsetsRetention: node.Broker.Group.OffsetsRetention, Listener: node.Broker.InterBrokerListener().Name, Dial: b.cfg.brokerDialer("mirror-sync"),
 		Confirm: func(ctx context.Context) error {
 			_, err := b.confirmMetadata(ctx)
 			return err

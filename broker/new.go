@@ -89,7 +89,7 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 	b := &Broker{
 		cfg: cfg, startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
 	}
-	b.logger = external.RedactingLogger(cfg.Logger, b.redact).With("component", "broker")
+	b.logger = external.RedactingLogger(cfg.Logger, b.Redact).With("component", "broker")
 	if err := b.assemble(ctx); err != nil {
 		return nil, errors.Join(err, b.closeAll(ctx))
 	}

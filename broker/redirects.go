@@ -1,24 +1,19 @@
 package broker
 
 import (
-	"context"
-	"fmt"
-
 	"kvorum/broker/faults"
 	faultscore "kvorum/broker/faults/core"
 	"kvorum/broker/redirect"
 	redirectcore "kvorum/broker/redirect/core"
 	"kvorum/internal/kafka"
 	"kvorum/listener"
-	"kvorum/security/link"
 )
 
 // newRedirector returns the component that sends clients to other brokers while this broker is isolated or has a stalled disk.
 func (b *Broker) newRedirector() *redirect.Redirector {
 	own := b.cfg.Node.Broker
-	interBroker, options := own.InterBrokerListener(), b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-redirect", b.cfg.Node.ID))
 	return redirect.New(redirect.Config{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Grace: max(own.UnreachableTimeout, 2*own.Fetch.MaxWait), Listener: interBroker.Name, Logger: b.logger,
+		Self: kafka.BrokerID(b.cfg.Node.ID), Grace: max(own.UnreachableTimeout, 2*own.Fetch.MaxWait), Listener: own.InterBrokerListener().Name, Logger: b.logger,
 		Observe: func() redirectcore.Observation {
 			o := redirectcore.Observation{Image: b.visible.Load(), DiskStalled: b.diskFaults().Stalled, LeaseExpired: b.replicas.LeaseExpired()}
 			for _, p := range b.faults.Unreachable() {
@@ -32,10 +27,7 @@ func (b *Broker) newRedirector() *redirect.Redirector {
 				l.Abort(func(r *listener.Request) listener.Disposition { return b.handlers.Disposition(s, r) }, diskStalled)
 			}
 		},
-		Dial: func(ctx context.Context, to kafka.Endpoint) (*link.Conn, error) {
-			to.Security = interBroker.Security
-			return link.Open(ctx, to, options)
-		},
+		Dial: b.cfg.brokerDialer("redirect"),
 	})
 }
 

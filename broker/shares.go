@@ -140,10 +140,8 @@ func (b *Broker) createDeadLetterTopic(ctx context.Context, name string) error {
 	defer cancel()
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
-	for _, c := range [][2]string{{"errors.deadletterqueue.group.enable", "true"}, {"message.timestamp.type", "CreateTime"}} {
-		entry := kmsg.NewCreateTopicsRequestTopicConfig()
-		entry.Name, entry.Value = c[0], &c[1]
-		t.Configs = append(t.Configs, entry)
+	t.Configs = []kmsg.CreateTopicsRequestTopicConfig{
+		{Name: "errors.deadletterqueue.group.enable", Value: new("true")}, {Name: "message.timestamp.type", Value: new("CreateTime")},
 	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis, req.Topics = 30_000, []kmsg.CreateTopicsRequestTopic{t}

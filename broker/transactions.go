@@ -14,7 +14,6 @@ import (
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
-	"kvorum/security/link"
 )
 
 // newTransactions creates the transaction coordinator. The replicas and the producer ID allocator must already exist.
@@ -38,16 +37,14 @@ func (b *Broker) toBrokers() batcher.Dial { return b.toBrokersAs("transactions")
 
 // toBrokersAs is like toBrokers, with a client ID that names the purpose of the connections.
 func (b *Broker) toBrokersAs(purpose string) batcher.Dial {
-	at := b.cfg.Node.Broker.InterBrokerListener()
-	options := b.cfg.linkOptions("broker", fmt.Sprintf("broker-%d-%s", b.cfg.Node.ID, purpose))
+	at, dial := b.cfg.Node.Broker.InterBrokerListener(), b.cfg.brokerDialer(purpose)
 	return func(ctx context.Context, id kafka.BrokerID) (batcher.Link, error) {
 		peer := b.visible.Load().Broker(id)
 		to, ok := peer.Endpoint(at.Name)
 		if !ok {
 			return nil, fmt.Errorf("broker %d has no listener %s", id, at.Name)
 		}
-		to.Security = at.Security // as in Apache Kafka, the local config determines the security protocol
-		c, err := link.Open(ctx, to, options)
+		c, err := dial(ctx, to)
 		if err != nil {
 			return nil, err // avoid returning a non-nil Link that holds a nil connection
 		}

@@ -15,7 +15,6 @@ import (
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/nodedir"
-	"kvorum/metadatalog/replay"
 )
 
 // initIncarnation decides whether the broker resumes its previous incarnation or starts a new one, and records the decision on disk. The log
@@ -69,15 +68,6 @@ func (b *Broker) inspectDirs() []incarnation.Directory {
 // controller is preferable to the local copy.
 const controllerGrace = 500 * time.Millisecond
 
-// imageCapture is a publisher that only stores the image it receives. It is used to read the current image once.
-type imageCapture struct{ image *image.Image }
-
-// Name implements loader.Publisher.
-func (*imageCapture) Name() string { return "start" }
-
-// Publish implements loader.Publisher.
-func (g *imageCapture) Publish(_ *image.Changes, im *image.Image, _ replay.Manifest) { g.image = im }
-
 // startsWithoutQuorum reports whether the broker must serve from its latest local image because no controller is available to confirm it. In either
 // case, it starts the registrar before it returns.
 func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
@@ -100,8 +90,6 @@ func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
 	} else {
 		b.registrar.Notify(core.Interim{Epoch: b.identity.Previous})
 	}
-	timer := time.NewTimer(controllerGrace)
-	defer timer.Stop()
 	var unreachable <-chan struct{} // nil on a combined node, whose local controller is always reachable
 	if b.fetcher != nil {
 		unreachable = b.fetcher.Unreachable()
@@ -110,7 +98,7 @@ func (b *Broker) startsWithoutQuorum(ctx context.Context) bool {
 	case <-b.confirmed():
 		return false
 	case <-unreachable:
-	case <-timer.C:
+	case <-time.After(controllerGrace):
 	case <-ctx.Done():
 		return false
 	}
@@ -136,14 +124,11 @@ func (b *Broker) ownRegistration(ctx context.Context) *incarnation.Registration 
 		}
 		b.fetcher.Follow()
 	}
-	var g imageCapture
-	if err := b.source.AddPublisher(ctx, &g); err != nil {
+	var own *image.Broker
+	w := &imageWatch{func(im *image.Image) { own = im.Broker(kafka.BrokerID(b.cfg.Node.ID)) }}
+	if b.source.AddPublisher(ctx, w) != nil || b.source.RemovePublisher(ctx, w) != nil {
 		return nil
 	}
-	if err := b.source.RemovePublisher(ctx, &g); err != nil {
-		return nil
-	}
-	own := g.image.Broker(kafka.BrokerID(b.cfg.Node.ID))
 	if own == nil {
 		return nil
 	}

@@ -99,15 +99,10 @@ func (f *Discovery) Stale(l Leader) {
 	}
 }
 
-// Learned records a leader that another component, such as the metadata fetcher, has discovered.
+// Learned records a leader that another component, such as the metadata fetcher, has discovered. It ignores leaders of older epochs.
 func (f *Discovery) Learned(l Leader) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.learn(l)
-}
-
-// learn implements Learned and requires mu to be held. It ignores leaders of older epochs.
-func (f *Discovery) learn(l Leader) {
 	if l.Epoch < f.highest || !l.Address.Known() || f.rejects != nil && f.rejects(l.Epoch) {
 		return
 	}

@@ -68,8 +68,7 @@ func (c *Client) Forward(ctx context.Context, principal protocol.Principal, from
 	env.ClientHostAddress = from.AsSlice()
 	env.UnknownTags.Set(owntag.ForwardID, r.ForwardID[:])
 	body, err := c.do(ctx, env, r.Body, nil)
-	var none *noController
-	if errors.As(err, &none) {
+	if none, ok := errors.AsType[*noController](err); ok {
 		return nil, errcode.New(errcode.RequestTimedOut, "%v", none)
 	}
 	if err != nil {

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"context"
-	"sync"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog"
@@ -12,44 +11,21 @@ import (
 // shows how much has been applied.
 type appliedLog struct {
 	*metadatalog.Store
-
-	mu      sync.Mutex
-	reached kafka.Offset
-	changed chan struct{}
+	reached watched[kafka.Offset]
 }
 
 // Read implements loader.Log.
 func (l *appliedLog) Read(from kafka.Offset, maxBytes int) ([]byte, error) {
-	l.mu.Lock()
-	if from > l.reached {
-		l.reached = from
-		close(l.changed)
-		l.changed = make(chan struct{})
+	if !l.isApplied(from) {
+		l.reached.Publish(&from)
 	}
-	l.mu.Unlock()
 	return l.Store.Read(from, maxBytes)
 }
 
 // isApplied reports whether all records below end have been applied.
-func (l *appliedLog) isApplied(end kafka.Offset) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.reached >= end
-}
+func (l *appliedLog) isApplied(end kafka.Offset) bool { return *l.reached.Load() >= end }
 
 // wait blocks until all records below end have been applied.
 func (l *appliedLog) wait(ctx context.Context, end kafka.Offset) error {
-	for {
-		l.mu.Lock()
-		reached, changed := l.reached, l.changed
-		l.mu.Unlock()
-		if reached >= end {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
+	return l.reached.Wait(ctx, func(reached *kafka.Offset) bool { return *reached >= end })
 }

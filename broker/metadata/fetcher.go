@@ -129,13 +129,6 @@ func (f *Fetcher) Follow() { f.begin.Do(func() { close(f.following) }) }
 // Empty reports whether the local log is empty.
 func (f *Fetcher) Empty() bool { return f.store.EndOffset() == 0 }
 
-// markUnreachable records that the controller at address could not be reached.
-func (f *Fetcher) markUnreachable(address kafka.Endpoint) {
-	if f.silent != nil {
-		f.silent[address] = true
-	}
-}
-
 // updatePeers passes the endpoints of the other brokers in the current image to the core. It closes f.unreachable, once, if no controller is
 // reachable and the peers have nothing more to fetch.
 func (f *Fetcher) updatePeers() {
@@ -274,9 +267,8 @@ func (f *Fetcher) send(ctx context.Context, address kafka.Endpoint, peer bool, r
 	if f.conn == nil {
 		var err error
 		if f.conn, err = link.Open(ctx, address, options); err != nil {
-			f.conn = nil
-			if !peer {
-				f.markUnreachable(address)
+			if !peer && f.silent != nil {
+				f.silent[address] = true
 			}
 			return nil, err
 		}

@@ -75,7 +75,7 @@ func Open(cfg Config) (*Fetcher, error) {
 		}, store.EndOffset(), store.LastEpoch()),
 		quorum: cfg.Quorum, link: cfg.Link, timeout: max(brokerCfg.MetadataTimeout, 2*core.MaxWaitMs*time.Millisecond),
 		learned: cfg.Learned, contact: cfg.Contact, successor: cfg.Successor, logger: cfg.Logger,
-		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store, changed: make(chan struct{})},
+		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store},
 		snapshotBytes: metadataCfg.SnapshotBytes, snapshotInterval: metadataCfg.SnapshotInterval, snapshotAt: time.Now(),
 		retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
 		caughtUp:  make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
@@ -85,6 +85,7 @@ func Open(cfg Config) (*Fetcher, error) {
 			return peerEndpoints(im, kafka.BrokerID(cfg.Node.ID), brokerCfg.InterBroker)
 		}
 	}
+	f.applied.reached.Publish(new(kafka.Offset))
 	f.promise.Store(promise)
 	if err := f.readHistory(); err != nil {
 		return nil, errors.Join(err, store.Close())

@@ -10,39 +10,44 @@ import (
 
 // Visible holds the latest image that every component of the broker has applied, so the broker can already serve anything that a request reads from
 // it. It is safe for concurrent use.
-type Visible struct {
-	image atomic.Pointer[image.Image] // read by every request
-
-	mu      sync.Mutex
-	changed chan struct{} // closed when the next image is published
-}
+type Visible struct{ watched[image.Image] }
 
 // NewVisible returns a Visible that holds the empty image.
 func NewVisible() *Visible {
-	v := &Visible{changed: make(chan struct{})}
-	v.image.Store(image.Empty())
+	v := new(Visible)
+	v.Publish(image.Empty())
 	return v
 }
 
-// Load returns the current image.
-func (v *Visible) Load() *image.Image { return v.image.Load() }
+// watched holds a value for whose changes goroutines can wait. The first call must be Publish.
+type watched[T any] struct {
+	value atomic.Pointer[T] // read without the lock, because every request reads the image
 
-// Publish makes im the current image.
-func (v *Visible) Publish(im *image.Image) {
-	v.image.Store(im)
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	close(v.changed)
-	v.changed = make(chan struct{})
+	mu      sync.Mutex
+	changed chan struct{} // closed when the next value is published
 }
 
-// Wait blocks until the current image satisfies ok. It returns ctx's error if ctx is done first.
-func (v *Visible) Wait(ctx context.Context, ok func(*image.Image) bool) error {
+// Load returns the current value.
+func (w *watched[T]) Load() *T { return w.value.Load() }
+
+// Publish replaces the current value.
+func (w *watched[T]) Publish(value *T) {
+	w.value.Store(value)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.changed != nil {
+		close(w.changed)
+	}
+	w.changed = make(chan struct{})
+}
+
+// Wait blocks until the current value satisfies ok. It returns ctx's error if ctx is done first.
+func (w *watched[T]) Wait(ctx context.Context, ok func(*T) bool) error {
 	for {
-		v.mu.Lock()
-		changed := v.changed
-		v.mu.Unlock()
-		if ok(v.Load()) {
+		w.mu.Lock()
+		changed := w.changed
+		w.mu.Unlock()
+		if ok(w.Load()) {
 			return nil
 		}
 		select {
