@@ -116,11 +116,12 @@ func TestFollowerFetchSkipsIdlePartitions(t *testing.T) {
 	w := idleFixture(t, 100)
 	f, g := w.follow(other, 15, 100), w.follow(third, 15, 100)
 	settle(f, g)
-	before := w.replicas.Counts().FetchRequests
+	reads := &w.handlers.topics.of("a", w.handlers.cfg.Image()).FetchRequests
+	before := reads.Load()
 	w.add(7)
 	settle(f, g)
-	if read := w.replicas.Counts().FetchRequests - before; read > 8 {
-		t.Errorf("8 fetches read %d partitions, want at most 8", read)
+	if read := reads.Load() - before; read == 0 || read > 8 {
+		t.Errorf("8 fetches read %d partitions, want 1 to 8", read)
 	}
 	if left := len(f.session().active()) + len(g.session().active()); left > 0 {
 		t.Errorf("%d partitions did not become idle again", left)

@@ -67,7 +67,7 @@ func TestBrokerKeepsOnlyTheLostTailThatNoControllerHasSeen(t *testing.T) {
 			l.NoteTail(partition, loss.Tail{Committed: 60})
 			l.ReportTail(partition, test.reported)
 			for _, state := range test.states {
-				l.Observe(self, state, elected, false)
+				l.Observe(self, state, elected, loss.ManifestEdit{}, false)
 			}
 			l.Save()
 			l = open(t, l.lines)
@@ -84,7 +84,7 @@ func TestBrokerKeepsOnlyTheLostTailThatNoControllerHasSeen(t *testing.T) {
 
 func TestFullDiskFailsOnlyTheSaveOfAChange(t *testing.T) {
 	l := New(func() error { return syscall.ENOSPC }, slog.New(slog.DiscardHandler))
-	if l.Observe(self, &image.Partition{Leader: self}, elected, false); l.Load(nil) != nil || !l.Save() {
+	if l.Observe(self, &image.Partition{Leader: self}, elected, loss.ManifestEdit{}, false); l.Load(nil) != nil || !l.Save() {
 		t.Error("a ledger without a change needs the disk")
 	}
 	if l.NoteTail(partition, loss.UnknownTail); l.Save() {
@@ -96,7 +96,7 @@ func TestIncompleteLogHasALostTailOnlyBelowItsCheckpoint(t *testing.T) {
 	for committed, kept := range map[kafka.Offset]int{40: 0, 41: 1} {
 		l := open(t, nil)
 		l.NoteTail(partition, loss.Tail{Committed: committed})
-		if l.Observe(self, &image.Partition{Leader: self, ISR: []kafka.BrokerID{self}}, elected, true); len(l.Kept()) != kept {
+		if l.Observe(self, &image.Partition{Leader: self, ISR: []kafka.BrokerID{self}}, elected, loss.ManifestEdit{}, true); len(l.Kept()) != kept {
 			t.Errorf("with the checkpoint %d, the broker keeps %+v", committed, l.Kept())
 		}
 	}

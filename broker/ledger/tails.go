@@ -47,6 +47,10 @@ func (l *Ledger) RemoveTails(obsolete func(statetable.Partition) bool) {
 func (l *Ledger) RefuteTail(p statetable.Partition, opened loss.ManifestEdit, end kafka.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.refuteTail(p, opened, end)
+}
+
+func (l *Ledger) refuteTail(p statetable.Partition, opened loss.ManifestEdit, end kafka.Offset) {
 	switch t := l.tails[p]; {
 	case opened.ID == 0 || opened.ID != t.Manifest.ID:
 	case opened.Sequence < t.Manifest.Sequence: // The broker's own edits would let this older copy reach the sequence number.
@@ -74,11 +78,14 @@ func (l *Ledger) ReportTail(p statetable.Partition, recorded bool) *loss.Tail {
 
 // Observe advances a replica's evidence when its broker applies a partition's state. If the replica is elected by a controller that has not seen the
 // evidence, Observe keeps the loss itself. elected is that loss, without its end offset. The loss of an incomplete log covers its end too, so such a log
-// has a lost tail only if it is shorter than its checkpoint.
-func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected loss.Loss, incomplete bool) {
+// has a lost tail only if it is shorter than its checkpoint. A complete log can first refute the evidence, as in RefuteTail.
+func (l *Ledger) Observe(self kafka.BrokerID, state *image.Partition, elected loss.Loss, opened loss.ManifestEdit, incomplete bool) {
 	p := statetable.Partition{Topic: elected.TopicID, Partition: elected.Partition}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if !incomplete {
+		l.refuteTail(p, opened, elected.From)
+	}
 	t, ok := l.tails[p]
 	if !ok || state.Leader == kafka.NoLeader {
 		return

@@ -46,11 +46,7 @@ func (ps *Partitions) DeleteRecords(
 	defer w.release()
 	for i := range out[first:] {
 		if r := &out[first+i]; r.Err == nil && r.partition != nil {
-			entry := w.add(r.partition)
-			entry.offset = noHighWatermark
-			r.partition.mu.Lock()
-			r.partition.commits.push(entry)
-			r.partition.mu.Unlock()
+			w.watchCommit(r.partition, noHighWatermark)
 		}
 	}
 	timer := ps.clock.NewTimer(timeout)
@@ -84,10 +80,7 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 	}
 	p.role.RLock()
 	defer p.role.RUnlock()
-	p.mu.Lock()
-	_, err = p.leaderCore(kafka.NoEpoch)
-	p.mu.Unlock()
-	if err != nil {
+	if err := p.CheckLeader(kafka.NoEpoch); err != nil {
 		return nil, 0, err
 	}
 	if c := p.Log().Config(); c.Compact && !c.Delete { // an empty cleanup.policy retains everything but still allows DeleteRecords

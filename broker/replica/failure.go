@@ -74,11 +74,10 @@ func (ps *Partitions) Reopened(l *storage.Log) {
 		return
 	}
 	im := ps.image.Load()
-	topic := im.Topic(p.topicID)
-	if topic == nil || topic.Partition(p.name.Partition) == nil {
+	a := p.assignmentIn(im)
+	if a.state == nil {
 		return // the next Publish removes the partition
 	}
-	a := assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}
 	if a.state.LeaderEpoch == p.epoch {
 		l.AssignEpochStart(p.epoch, l.LogEnd()) // Recovery cannot restore an epoch that has no records.
 		p.begin(ps.coreState(a, im, ps.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())

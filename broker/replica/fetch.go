@@ -147,8 +147,8 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 	}
 	for i := range out[first:] {
 		r := &out[first+i]
-		ps.counters.fetched(o.isFollower(), r)
 		if o.isFollower() {
+			ps.counters.replicationBytesOut.Add(int64(r.Records.Len()))
 			ps.leaderThrottle.Count(in[i].TopicPartition, r.Records.Len())
 		} else if n := r.Records.Len(); n > 0 && !o.Peek {
 			r.partition.traffic.Fetched(n)

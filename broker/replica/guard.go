@@ -33,10 +33,8 @@ func (p *Partition) Transaction(id kafka.ProducerID) (producer.Transaction, erro
 // Leader returns the leader of a partition in the latest image, or kafka.NoLeader if it has none. It returns false if the partition does not exist.
 // An unconfirmed image may predate the partition, so no partition counts as deleted while the image is unconfirmed.
 func (ps *Partitions) Leader(tp kafka.TopicPartition) (kafka.BrokerID, bool) {
-	if topic := ps.image.Load().TopicByName(tp.Topic); topic != nil {
-		if p := topic.Partition(tp.Partition); p != nil {
-			return p.Leader, true
-		}
+	if p := stateByName(ps.image.Load(), tp); p != nil {
+		return p.Leader, true
 	}
 	return kafka.NoLeader, ps.unconfirmed.Load()
 }

@@ -144,11 +144,8 @@ func (j *journal) change(
 	j.mu.Unlock()
 	for dir, partitions := range dirs {
 		if err := j.write(dir); err != nil {
-			if failed == nil {
-				failed = map[*Partition]error{}
-			}
 			for _, p := range partitions {
-				failed[p] = err
+				failed = withError(failed, p, err)
 			}
 		}
 	}
@@ -192,10 +189,9 @@ func (j *journal) write(dir string) error {
 	j.mu.Unlock()
 	undecided := map[partitionKey]*core.Proposal{}
 	for key, e := range all {
-		if j.decided(key, e) {
-			continue
+		if !j.decided(key, e) {
+			undecided[key] = e.change
 		}
-		undecided[key] = e.change
 	}
 	data := append(formatProposals(undecided), j.ps.ledger.Lines()...)
 	if slices.Equal(data, was) {

@@ -36,23 +36,16 @@ func (ps *Partitions) RecordLoss(cause loss.Cause, topic *image.Topic, id kafka.
 
 // LostTail returns the evidence for a log report, and whether the topic has opted out of flushing. See ledger.Ledger.ReportTail.
 func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
-	p.refuteTail()
-	return p.owner.ledger.ReportTail(p.ledgerKey(), recorded), p.Log().Config().FlushMessages != 1
-}
-
-// refuteTail shows the end of the log to the ledger, unless the log is incomplete.
-func (p *Partition) refuteTail() {
 	if _, incomplete := p.Log().Gap(); !incomplete {
 		p.owner.ledger.RefuteTail(p.ledgerKey(), p.Log().OpenedManifest(), p.Log().LogEnd())
 	}
+	return p.owner.ledger.ReportTail(p.ledgerKey(), recorded), p.Log().Config().FlushMessages != 1
 }
 
 // observeTail shows a state of the partition to the ledger.
 func (p *Partition) observeTail(state *image.Partition) {
-	p.refuteTail()
-	ps := p.owner
 	_, incomplete := p.Log().Gap()
-	ps.ledger.Observe(ps.self, state, p.lossFrom(loss.LostTail, p.Log().LogEnd()), incomplete)
+	p.owner.ledger.Observe(p.owner.self, state, p.lossFrom(loss.LostTail, p.Log().LogEnd()), p.Log().OpenedManifest(), incomplete)
 }
 
 // acceptGap makes an incomplete log the partition's history. That removes the evidence, so the broker first keeps the loss, unless a controller has it.
@@ -77,8 +70,7 @@ func (p *Partition) ledgerKey() statetable.Partition {
 func (ps *Partitions) pruneLedger() {
 	if im := ps.image.Load(); im.At().Offset != kafka.NoOffset && !ps.unconfirmed.Load() {
 		ps.ledger.RemoveTails(func(p statetable.Partition) bool {
-			state := im.Partition(p.Topic, p.Partition)
-			return state == nil || !hosts(state, ps.self)
+			return !hosts(im.Partition(p.Topic, p.Partition), ps.self)
 		})
 	}
 }

@@ -8,9 +8,7 @@ import (
 // Load describes a replica for DescribeLoad, except for its log directory. size is the size of its files. ok is false if this broker has no usable
 // replica of the partition. Load does not open a log.
 func (ps *Partitions) Load(tp kafka.TopicPartition, size int64) (topic kafka.TopicID, r load.Replica, ok bool) {
-	ps.mu.RLock()
-	p := ps.hosted[tp]
-	ps.mu.RUnlock()
+	p := ps.known(tp)
 	if p == nil {
 		return topic, r, false
 	}

@@ -72,8 +72,8 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	p.role.Lock()
 	defer p.role.Unlock()
 	im := p.owner.image.Load()
-	topic, state := im.Topic(p.topicID), im.Partition(p.topicID, p.name.Partition)
-	if current, leads := p.LeaderEpoch(); !leads || current != epoch || state == nil || state.LeaderEpoch != epoch || l != p.Log() || l.LogEnd() != end {
+	a := p.assignmentIn(im)
+	if current, leads := p.LeaderEpoch(); !leads || current != epoch || a.state == nil || a.state.LeaderEpoch != epoch || l != p.Log() || l.LogEnd() != end {
 		return errcode.New(errcode.NotLeaderOrFollower, "partition %s changed before it could be truncated", p.name)
 	}
 	if err := l.TruncateTo(to); err != nil {
@@ -83,7 +83,7 @@ func (p *Partition) TruncateMirrored(to kafka.Offset, epoch kafka.LeaderEpoch) e
 	p.rebuild.Truncated()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.begin(p.owner.coreState(assignment{topic, p.name.Partition, state}, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
+	p.begin(p.owner.coreState(a, im, p.owner.newSettings(im).of(p.name.Topic).minISR), l.LogEnd())
 	p.wakeAll()
 	return nil
 }

@@ -23,8 +23,7 @@ type pendingState struct {
 
 // pendingIn returns the state that im assigns to the partition. im must contain the partition.
 func (p *Partition) pendingIn(im *image.Image, set *settings) *pendingState {
-	topic := im.Topic(p.topicID)
-	return &pendingState{assignment{topic, p.name.Partition, topic.Partition(p.name.Partition)}, im, set}
+	return &pendingState{p.assignmentIn(im), im, set}
 }
 
 // updatePending replaces the pending state of a cold partition. It returns false if the partition is no longer cold.
@@ -142,8 +141,7 @@ func (p *Partition) coldLeader() bool {
 // retryOpen retries opening a partition whose log could not be opened before. The caller must hold openMu.
 func (ps *Partitions) retryOpen(p *Partition) {
 	im := ps.image.Load()
-	topic := im.Topic(p.topicID)
-	if topic == nil || topic.Partition(p.name.Partition) == nil || !hosts(topic.Partition(p.name.Partition), ps.self) {
+	if !hosts(p.assignmentIn(im).state, ps.self) {
 		return // the next Publish removes the partition
 	}
 	p.mu.Lock()

@@ -43,9 +43,8 @@ type Partition struct {
 	// leaderGen is the leader generation, which counts how often this broker has become the leader. The log is never truncated within one generation, even
 	// if the leader epoch changes.
 	leaderGen uint64
-	// epoch and leaderID are the leader epoch and the leader in the image.
-	epoch    kafka.LeaderEpoch
-	leaderID kafka.BrokerID
+	// epoch is the leader epoch in the image.
+	epoch kafka.LeaderEpoch
 	// gone is the error that requests receive after the partition was removed from this broker or went offline. It is nil while the partition is usable.
 	gone error
 	// forkedAt is where the log may diverge from a follower's within one leader epoch, until hold has recorded that.

@@ -3,6 +3,8 @@ package replica
 import (
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -202,7 +204,7 @@ func (ps *Partitions) find(tp kafka.TopicPartition, id kafka.TopicID) (*Partitio
 
 // absent returns the error for a partition that this broker does not host.
 func (ps *Partitions) absent(tp kafka.TopicPartition) error {
-	if topic := ps.image.Load().TopicByName(tp.Topic); topic != nil && topic.Partition(tp.Partition) != nil {
+	if stateByName(ps.image.Load(), tp) != nil {
 		return errcode.New(errcode.NotLeaderOrFollower, "broker %d has no replica of partition %s", ps.self, tp)
 	}
 	return errcode.New(errcode.UnknownTopicOrPartition, "partition %s does not exist", tp)
@@ -220,37 +222,23 @@ func (p *Partition) fault() error {
 func (ps *Partitions) Hosted() []*Partition {
 	ps.mu.RLock()
 	defer ps.mu.RUnlock()
-	all := make([]*Partition, 0, len(ps.hosted))
-	for _, p := range ps.hosted {
-		all = append(all, p)
-	}
-	return all
+	return slices.AppendSeq(make([]*Partition, 0, len(ps.hosted)), maps.Values(ps.hosted))
 }
 
 // hint returns the current leader to include in an error response.
 func (ps *Partitions) hint(err error, tp kafka.TopicPartition) CurrentLeader {
-	none := CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
-	switch errcode.CodeOf(err) {
-	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch:
-	default:
-		return none
+	if code := errcode.CodeOf(err); code == errcode.NotLeaderOrFollower || code == errcode.FencedLeaderEpoch {
+		if p := stateByName(ps.image.Load(), tp); p != nil {
+			return CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
+		}
 	}
-	topic := ps.image.Load().TopicByName(tp.Topic)
-	if topic == nil {
-		return none
-	}
-	p := topic.Partition(tp.Partition)
-	if p == nil {
-		return none
-	}
-	return CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
+	return CurrentLeader{ID: kafka.NoLeader, Epoch: kafka.NoEpoch}
 }
 
 // failed converts a log error into the error for the client. Storage has already reported an I/O error to the log's directory, which takes the
 // directory offline. failed logs such an error because the client does not receive its text.
 func (ps *Partitions) failed(p *Partition, err error) error {
-	var wire *errcode.Error
-	if errors.As(err, &wire) {
+	if _, isProtocolError := errors.AsType[*errcode.Error](err); isProtocolError {
 		return err // keep err itself, which may have details such as the record errors of a *batch.Rejection
 	}
 	ps.logger.Error("partition failed", "partition", p.name, "error", err)

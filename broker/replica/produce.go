@@ -54,7 +54,6 @@ type ProduceResult struct {
 
 	partition *Partition
 	leaderGen uint64
-	bytes     int
 }
 
 // CurrentLeader is the leader hint in an error response. Epoch is kafka.NoEpoch if there is no hint.
@@ -78,9 +77,7 @@ func (ps *Partitions) Produce(ctx context.Context, o ProduceOptions, in []Produc
 		ps.awaitAcks(ctx, o, out[first:])
 	}
 	for i := range out[first:] {
-		r := &out[first+i]
-		ps.counters.produced(r)
-		if r.Err != nil {
+		if r := &out[first+i]; r.Err != nil {
 			r.Leader = ps.hint(r.Err, in[i].TopicPartition)
 		}
 	}
@@ -133,7 +130,7 @@ func (ps *Partitions) produce(o ProduceOptions, in *ProducePartition) ProduceRes
 	a := AppendOptions{Acks: o.Acks, LeaderEpoch: kafka.NoEpoch}
 	a.Origin, a.NowMs, a.Guard = producer.Client, o.NowMs, in.Guard
 	done, leaderGen, err := p.append(in.Records, a)
-	return ProduceResult{Err: err, Appended: done, partition: p, leaderGen: leaderGen, bytes: len(in.Records)}
+	return ProduceResult{Err: err, Appended: done, partition: p, leaderGen: leaderGen}
 }
 
 // awaitAcks waits until the records may be acknowledged, and sets an error in each result that is not ready in time. If this broker is the only ISR member,
@@ -175,11 +172,7 @@ func watchCommits(out []ProduceResult) *wait {
 	w := newWait(len(out), 0)
 	for i := range out {
 		if r := &out[i]; r.Err == nil && r.partition != nil {
-			entry := w.add(r.partition)
-			entry.offset = r.Last + 1
-			r.partition.mu.Lock()
-			r.partition.commits.push(entry)
-			r.partition.mu.Unlock()
+			w.watchCommit(r.partition, r.Last+1)
 		}
 	}
 	return w

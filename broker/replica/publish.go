@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"slices"
 
 	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/core"
@@ -21,6 +22,11 @@ type assignment struct {
 
 func (a assignment) name() kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: a.topic.Name, Partition: a.id}
+}
+
+// assignmentIn returns the partition as an image describes it. The state is nil if the image lacks the partition.
+func (p *Partition) assignmentIn(im *image.Image) assignment {
+	return assignment{im.Topic(p.topicID), p.name.Partition, im.Partition(p.topicID, p.name.Partition)}
 }
 
 // Publish applies a metadata image to the replicas (ReplicaManager.applyDelta in Apache Kafka). It removes deleted and reassigned replicas, creates
@@ -86,12 +92,10 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	var gone []removedLog
 	for t := range c.Topics() {
 		for p := range t.Partitions() {
-			had := p.Old != nil && hosts(p.Old, ps.self)
-			has := t.New != nil && p.New != nil && hosts(p.New, ps.self)
 			switch {
-			case has:
+			case t.New != nil && hosts(p.New, ps.self):
 				changed = append(changed, assignment{t.New, p.ID, p.New})
-			case had:
+			case hosts(p.Old, ps.self):
 				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}, topicID: t.Old.ID}
 				if t.New == nil && ps.keepDeleted > 0 {
 					g.kept = RetainedInfo(before, t.Old, p.ID, p.Old)
@@ -140,13 +144,17 @@ func RetainedInfo(im *image.Image, t *image.Topic, id kafka.PartitionID, p *imag
 	return k
 }
 
+// hosts reports whether a broker is a replica of a partition, which may be nil.
 func hosts(p *image.Partition, broker kafka.BrokerID) bool {
-	for _, r := range p.Replicas {
-		if r == broker {
-			return true
-		}
+	return p != nil && slices.Contains(p.Replicas, broker)
+}
+
+// stateByName returns the state of a partition in an image, or nil.
+func stateByName(im *image.Image, tp kafka.TopicPartition) *image.Partition {
+	if topic := im.TopicByName(tp.Topic); topic != nil {
+		return topic.Partition(tp.Partition)
 	}
-	return false
+	return nil
 }
 
 // appliers is the number of partitions that are updated concurrently. A new log is created in memory. Opening a log on disk takes a handful of system
@@ -156,10 +164,7 @@ const appliers = 8
 // setStraysAside renames the logs that the image does not assign to this broker, because the topic is unknown or the partition's replicas are on
 // other brokers. It also renames the logs that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
 func (ps *Partitions) setStraysAside(im *image.Image) {
-	assigned := func(tp kafka.TopicPartition) bool {
-		topic := im.TopicByName(tp.Topic)
-		return topic != nil && topic.Partition(tp.Partition) != nil && hosts(topic.Partition(tp.Partition), ps.self)
-	}
+	assigned := func(tp kafka.TopicPartition) bool { return hosts(stateByName(im, tp), ps.self) }
 	ps.dirs.ForgetUnless(assigned)
 	var strays []kafka.TopicPartition
 	for _, l := range ps.dirs.All() {
@@ -221,7 +226,7 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 	tp, c := a.name(), &pendingState{a, im, set}
 	p := ps.known(tp)
 	if p == nil {
-		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, hostedAt: im.At().Offset, epoch: kafka.NoEpoch, leaderID: kafka.NoLeader}
+		p = &Partition{name: tp, topicID: a.topic.ID, owner: ps, hostedAt: im.At().Offset, epoch: kafka.NoEpoch}
 		p.rebuild = ps.rebuilder.Attach(rebuildable{p})
 		if ps.newTier != nil {
 			p.tier = ps.newTier(p)

@@ -222,8 +222,7 @@ func (ps *Partitions) repairState(p *Partition) core.RepairState {
 	lacksPrefix := l != nil && l.Tiering().State().LacksPrefix()
 	missesPrefix, stale := p.missesPrefix(), p.stale()
 	defective := corruption != nil || lacksPrefix || missesPrefix || stale
-	if _, future := ps.dirs.Moves.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || state == nil ||
-		!hosts(state, ps.self) {
+	if _, future := ps.dirs.Moves.FutureIn(p.name); !begun && (!defective || future) || p.cold.Load() != nil || !hosts(state, ps.self) {
 		return none
 	}
 	a := core.RepairState{Unconfirmed: ps.unconfirmed.Load(), Self: ps.self, Leader: state.Leader, CopyExists: begun, LacksPrefix: lacksPrefix}

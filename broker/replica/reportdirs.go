@@ -87,27 +87,20 @@ func (r *reports) someDirectories() map[*Partition]kafka.DirectoryID {
 }
 
 func (ps *Partitions) assignments(batch map[*Partition]kafka.DirectoryID) *kmsg.AssignReplicasToDirsRequest {
-	byDirectory := map[kafka.DirectoryID]map[kafka.TopicID][]kafka.PartitionID{}
+	type partition = kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition
+	byDirectory := map[kafka.DirectoryID]map[kafka.TopicID][]partition{}
 	for p, dir := range batch {
 		if byDirectory[dir] == nil {
-			byDirectory[dir] = map[kafka.TopicID][]kafka.PartitionID{}
+			byDirectory[dir] = map[kafka.TopicID][]partition{}
 		}
-		byDirectory[dir][p.topicID] = append(byDirectory[dir][p.topicID], p.name.Partition)
+		byDirectory[dir][p.topicID] = append(byDirectory[dir][p.topicID], partition{Partition: int32(p.name.Partition)})
 	}
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.BrokerID, req.BrokerEpoch = int32(ps.self), int64(ps.brokerEpoch())
 	for dir, topics := range byDirectory {
-		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
-		d.ID = dir
-		for id, numbers := range topics {
-			t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-			t.TopicID = id
-			for _, n := range numbers {
-				p := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-				p.Partition = int32(n)
-				t.Partitions = append(t.Partitions, p)
-			}
-			d.Topics = append(d.Topics, t)
+		d := kmsg.AssignReplicasToDirsRequestDirectory{ID: dir}
+		for id, partitions := range topics {
+			d.Topics = append(d.Topics, kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: id, Partitions: partitions})
 		}
 		req.Directories = append(req.Directories, d)
 	}

@@ -49,7 +49,6 @@ func (p *Partition) applyRole(a assignment, s core.State) {
 	leads := a.state.Leader == p.owner.self
 	p.mu.Lock()
 	if leads == (p.leader != nil) && a.state.LeaderEpoch == p.epoch {
-		p.leaderID = a.state.Leader
 		p.imageChanged(s, p.owner.nowMs())
 		p.mu.Unlock()
 		return
@@ -85,7 +84,7 @@ func (p *Partition) makeFollower(state *image.Partition) {
 	if p.follower == nil {
 		p.follower = core.NewFollower(state.LeaderEpoch)
 	}
-	p.leader, p.epoch, p.leaderID = nil, state.LeaderEpoch, state.Leader
+	p.leader, p.epoch = nil, state.LeaderEpoch
 	p.follower.Elected(state.LeaderEpoch)
 	p.traffic.Follow(p.owner.nowMs())
 	p.wakeAll()
@@ -101,7 +100,7 @@ func (p *Partition) makeLeader(s core.State) {
 	nowMs := p.owner.nowMs()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.epoch, p.leaderID, p.follower = s.LeaderEpoch, p.owner.self, nil
+	p.epoch, p.follower = s.LeaderEpoch, nil
 	if p.leader != nil {
 		p.imageChanged(s, nowMs)
 	} else {

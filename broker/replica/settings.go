@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"strconv"
 	"sync"
 
@@ -140,31 +141,18 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 
 // refresh updates one partition after its configuration changed, or after a broker that hosts one of its replicas changed.
 func (ps *Partitions) refresh(p *Partition, im *image.Image, set *settings, configs bool, brokers map[kafka.BrokerID]bool) {
-	topic := im.Topic(p.topicID)
-	if topic == nil {
-		return
-	}
-	state := topic.Partition(p.name.Partition)
-	if state == nil || !hosts(state, ps.self) {
+	a := p.assignmentIn(im)
+	if !hosts(a.state, ps.self) {
 		return
 	}
 	if configs {
 		p.Log().SetConfig(set.of(p.name.Topic).log)
 		p.reconsiderTier()
-	} else if !anyOf(state.Replicas, brokers) {
+	} else if !slices.ContainsFunc(a.state.Replicas, func(id kafka.BrokerID) bool { return brokers[id] }) {
 		return
 	}
-	s := ps.coreState(assignment{topic, p.name.Partition, state}, im, set.of(p.name.Topic).minISR)
+	s := ps.coreState(a, im, set.of(p.name.Topic).minISR)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.imageChanged(s, ps.nowMs())
-}
-
-func anyOf(replicas []kafka.BrokerID, brokers map[kafka.BrokerID]bool) bool {
-	for _, r := range replicas {
-		if brokers[r] {
-			return true
-		}
-	}
-	return false
 }

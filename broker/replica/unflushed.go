@@ -22,7 +22,7 @@ func (ps *Partitions) recordUnflushed(c *image.Changes, set *settings) {
 	}
 	for t := range c.Topics() {
 		for p := range t.Partitions() {
-			if t.New != nil && p.New != nil && hosts(p.New, ps.self) {
+			if t.New != nil && hosts(p.New, ps.self) {
 				check(t.New.Name)
 				break
 			}

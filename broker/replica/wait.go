@@ -126,6 +126,15 @@ func (w *wait) add(p *Partition) *watch {
 	return &w.watches[len(w.watches)-1]
 }
 
+// watchCommit makes the wait fire when the high watermark of a partition reaches an offset.
+func (w *wait) watchCommit(p *Partition, offset kafka.Offset) {
+	entry := w.add(p)
+	entry.offset = offset
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.commits.push(entry)
+}
+
 // maxPooledWatches prevents a request for thousands of partitions from leaving its memory in the pool.
 const maxPooledWatches = 1024
 

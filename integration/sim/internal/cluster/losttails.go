@@ -56,7 +56,7 @@ func (b *Broker) noteLostDirectory(name kafka.TopicPartition, id kafka.TopicID, 
 func (p *Replica) observeTail(state *image.Partition) {
 	_, incomplete := p.Log.Gap()
 	elected := loss.OfRecords(loss.LostTail, p.TopicID, p.Name, p.Log.LogEnd(), kafka.NoOffset, p.Broker.WallClock())
-	p.Broker.ledger.Observe(p.Broker.ID, state, elected, incomplete)
+	p.Broker.ledger.Observe(p.Broker.ID, state, elected, loss.ManifestEdit{}, incomplete)
 }
 
 // AcceptLosses simulates an operator who runs `kvorum cluster losses accept --all`. That gives up no replica, so it excuses the loss of no record that a
