@@ -92,14 +92,9 @@ func (c *Collector) pass(ctx context.Context) error {
 	return errors.Join(c.collectDeleted(ctx, strays), c.collectSuperseded(ctx, strays), c.releaseHolds(ctx), c.forgetPurges(ctx))
 }
 
-// confirmed calls act with an image that has everything that the controllers had committed before the call. It does nothing if no controller responds,
-// which the broker reports elsewhere.
-func (c *Collector) confirmed(ctx context.Context, act func(*image.Image) error) error {
-	return c.confirmedAt(ctx, func(im *image.Image, _ int64) error { return act(im) })
-}
-
-// confirmedAt is like confirmed, and also passes the confirmed time.
-func (c *Collector) confirmedAt(ctx context.Context, act func(im *image.Image, nowMs int64) error) (err error) {
+// confirmed calls act with an image that has everything that the controllers had committed before the call, and with the confirmed time. It does nothing
+// if no controller responds, which the broker reports elsewhere.
+func (c *Collector) confirmed(ctx context.Context, act func(im *image.Image, nowMs int64) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if confirmation, failed := c.cfg.Confirm(ctx); failed == nil {
@@ -122,7 +117,7 @@ func (c *Collector) collectDeleted(ctx context.Context, strays []storage.SetAsid
 	if plan := c.planDeleted(strays, im); err != nil || len(plan.remove)+len(plan.retain) == 0 {
 		return err
 	}
-	return c.confirmed(ctx, func(im *image.Image) error {
+	return c.confirmed(ctx, func(im *image.Image, _ int64) error {
 		// The topic may have been restored and deleted again in the meantime, which starts a new window.
 		if err := c.deletions.find(absent, im.At().Offset+1); err != nil {
 			return err
@@ -185,7 +180,7 @@ func (c *Collector) releaseHolds(ctx context.Context) error {
 	if !found {
 		return nil
 	}
-	return c.confirmed(ctx, func(im *image.Image) error {
+	return c.confirmed(ctx, func(im *image.Image, _ int64) error {
 		c.cfg.Dirs.Retained.ReleaseHolds(asOfMs, func(topic kafka.TopicID, id kafka.PartitionID) bool {
 			p := im.Partition(topic, id)
 			return p != nil && slices.Contains(p.Replicas, c.cfg.Self) && !complete(p)

@@ -67,15 +67,12 @@ func (c *Collector) prefixOf(id string) (m measuredPrefix, found bool) {
 	return m, found
 }
 
-// leaderProofs returns the proofs of the leader's log, or none if the leader does not support the request. The log start offset of such a leader must not
+// leaderProofs returns the proofs of the leader's log, or none if the leader runs Apache Kafka. The log start offset of such a leader must not
 // count as a request, because a downgrade would then remove the strays that have the last copy of a prefix.
 func (c *Collector) leaderProofs(ctx context.Context, s *candidate) (proofs protocol.LogProofs, _ error) {
 	if b := c.cfg.Image().Broker(s.state.Leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
 		return proofs, nil
 	}
 	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProofs, TopicID: s.TopicID, Partition: s.Partition}, &proofs)
-	if errcode.CodeOf(err) == errcode.InvalidRequest {
-		return protocol.LogProofs{}, nil
-	}
 	return proofs, err
 }

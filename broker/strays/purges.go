@@ -105,7 +105,7 @@ func (c *Collector) forgetPurges(ctx context.Context) error {
 	if len(existing) == 0 {
 		return nil
 	}
-	return c.confirmed(ctx, func(im *image.Image) error {
+	return c.confirmed(ctx, func(im *image.Image, _ int64) error {
 		c.cfg.Dirs.Retained.ForgetPurges(func(p logdirs.PurgedTopic) bool { return slices.Contains(existing, p) && im.Topic(p.TopicID) != nil })
 		return nil
 	})

@@ -66,7 +66,7 @@ func (c *Collector) collectSuperseded(ctx context.Context, strays []storage.SetA
 	if len(redundant) == 0 {
 		return errors.Join(errs...)
 	}
-	return errors.Join(append(errs, c.confirmedAt(ctx, func(im *image.Image, nowMs int64) error {
+	return errors.Join(append(errs, c.confirmed(ctx, func(im *image.Image, nowMs int64) error {
 		var ids []string
 		for _, s := range redundant {
 			if s.prefix != nil && !s.prefix.Expired(c.cfg.Retention(s.name.Topic), nowMs) {
