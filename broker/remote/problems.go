@@ -115,28 +115,20 @@ func (s *Service) incompleteFollowerProblem(p PartitionStatus) problem.Problem {
 
 func (s *Service) taskProblems(p PartitionStatus, filling string) (all []problem.Problem) {
 	name := p.Partition.TopicPartition.String()
-	copies := p.failures[tasks.Copy]
 	if p.tasks.UploadStalled() {
-		copies = failure{errUploadStalled, reportAfterFailures}
+		p.failures[tasks.Copy] = failure{errUploadStalled, reportAfterFailures}
 	}
-	if copies.count >= reportAfterFailures {
-		all = append(all, problem.Problem{
-			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
-			Summary: fmt.Sprintf("broker %d cannot upload partition %s: %v", s.cfg.Self, name, copies.err),
-		})
+	report := func(kind tasks.Kind, format string) {
+		if f := p.failures[kind]; f.count >= reportAfterFailures {
+			all = append(all, problem.Problem{
+				Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
+				Summary: fmt.Sprintf(format, s.cfg.Self, name, f.err),
+			})
+		}
 	}
-	if f := p.failures[tasks.Align]; f.count >= reportAfterFailures {
-		all = append(all, problem.Problem{
-			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
-			Summary: fmt.Sprintf("broker %d cannot determine which segments of partition %s are uploaded: %v", s.cfg.Self, name, f.err),
-		})
-	}
-	if f := p.failures[tasks.Release]; f.count >= reportAfterFailures {
-		all = append(all, problem.Problem{
-			Kind: problem.RemoteCopyFailing, Partitions: []string{name}, Impact: filling, Remedy: "fix the cause; the broker keeps retrying",
-			Summary: fmt.Sprintf("broker %d retains the local segments of partition %s: %v", s.cfg.Self, name, f.err),
-		})
-	}
+	report(tasks.Copy, "broker %d cannot upload partition %s: %v")
+	report(tasks.Align, "broker %d cannot determine which segments of partition %s are uploaded: %v")
+	report(tasks.Release, "broker %d retains the local segments of partition %s: %v")
 	if f := p.failures[tasks.Expire]; f.count >= reportAfterPostponements || f.count >= reportAfterFailures && !errors.Is(f.err, tasks.ErrPostponed) {
 		all = append(all, s.deletionProblem([]string{name}, f.err))
 	}

@@ -97,11 +97,8 @@ func (p *pass) unrequested() func(topic string) bool {
 	if p.request == nil || len(p.request.Topics) == 0 {
 		return func(string) bool { return p.request == nil }
 	}
-	requested := slices.Sorted(slices.Values(p.request.Topics))
-	return func(topic string) bool {
-		_, found := slices.BinarySearch(requested, topic)
-		return !found
-	}
+	requested := setOf(p.request.Topics)
+	return func(topic string) bool { return !requested[topic] }
 }
 
 func topicNames(topics []core.SourceTopic) []string {

@@ -205,12 +205,9 @@ func (c *check) sizes(ctx context.Context, leaders byLeader) map[kafka.TopicPart
 	var mu sync.Mutex
 	sizes := map[kafka.TopicPartition]int64{}
 	_ = forEach(maps.Keys(leaders), func(leader kafka.Endpoint) error { // A missing size is estimated.
-		req, led := kmsg.NewPtrDescribeLogDirsRequest(), map[kafka.TopicPartition]bool{}
+		req, led := kmsg.NewPtrDescribeLogDirsRequest(), setOf(leaders[leader])
 		for topic, numbers := range kafka.ByTopic(leaders[leader]) {
 			req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: numbers})
-		}
-		for _, tp := range leaders[leader] {
-			led[tp] = true
 		}
 		body, err := c.do(ctx, leader, req)
 		if err != nil {

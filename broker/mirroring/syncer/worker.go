@@ -251,10 +251,7 @@ func (w *worker) logChanges(before, next mirror.SyncStatus) {
 	case before.Error != "" && next.Error == "":
 		w.log.Info("mirror synchronization recovered")
 	}
-	logged := make(map[mirror.Finding]bool, len(before.Findings))
-	for _, f := range before.Findings {
-		logged[f] = true
-	}
+	logged := setOf(before.Findings)
 	for _, f := range next.Findings {
 		if !logged[f] {
 			w.log.Warn("mirror needs attention", "kind", f.Kind, "topic", f.Topic, "message", f.Message)

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"bytes"
-	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
 	"crypto/rsa"
@@ -16,6 +15,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/object"
 )
 
 // Errors of [Open] that callers distinguish with errors.Is.
@@ -61,7 +61,7 @@ func Seal(name string, content []byte, key *rsa.PublicKey) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("wrap the data key: %w", err)
 	}
-	aead, err := newAEAD(dataKey)
+	aead, err := object.NewAEAD(dataKey)
 	if err != nil {
 		return nil, err
 	}
@@ -115,16 +115,8 @@ func checksum(name string, data []byte) []byte {
 func unwrap(wrapped []byte, keys []*rsa.PrivateKey) (cipher.AEAD, error) {
 	for _, key := range keys {
 		if dataKey, err := rsa.DecryptOAEP(sha256.New(), nil, key, wrapped, nil); err == nil && len(dataKey) == dataKeySize {
-			return newAEAD(dataKey)
+			return object.NewAEAD(dataKey)
 		}
 	}
 	return nil, ErrKey
-}
-
-func newAEAD(key []byte) (cipher.AEAD, error) {
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return nil, err
-	}
-	return cipher.NewGCMWithRandomNonce(block)
 }

@@ -72,7 +72,7 @@ func (k Keyring) generate(id string) (*encryption, cipher.AEAD, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: key pair %q cannot wrap a data key: %w", ErrKey, id, err)
 	}
-	aead, err := newAEAD(key)
+	aead, err := NewAEAD(key)
 	return &encryption{DataKey: id + ":" + base64.StdEncoding.EncodeToString(wrapped), AAD: aad}, aead, err
 }
 
@@ -100,10 +100,11 @@ func (k Keyring) unwrap(e *encryption, unnamed []*rsa.PrivateKey) (cipher.AEAD, 
 	if len(key) != dataKeySize {
 		return nil, corrupt("the data key has %d bytes instead of %d", len(key), dataKeySize)
 	}
-	return newAEAD(key)
+	return NewAEAD(key)
 }
 
-func newAEAD(key []byte) (cipher.AEAD, error) {
+// NewAEAD returns the cipher for a data key: AES-GCM, with a random nonce in front of each message.
+func NewAEAD(key []byte) (cipher.AEAD, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {
 		return nil, err
