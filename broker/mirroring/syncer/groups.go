@@ -330,15 +330,13 @@ func (v view) topicsFromSource(name string) (mirroring, related map[string]bool)
 
 // localPartitions returns the sorted partitions that have offsets to copy and exist at the destination.
 func (p *pass) localPartitions(copies []*groupCopy) []kafka.TopicPartition {
-	im, partitions := p.syncer.view().image, map[kafka.TopicPartition]bool{}
+	v, partitions := p.syncer.view(), map[kafka.TopicPartition]bool{}
 	for _, c := range copies {
 		for tp := range c.source.offsets {
 			partitions[tp] = true
 		}
 	}
-	maps.DeleteFunc(partitions, func(tp kafka.TopicPartition, _ bool) bool {
-		return im.TopicByName(tp.Topic).Partition(tp.Partition) == nil
-	})
+	maps.DeleteFunc(partitions, func(tp kafka.TopicPartition, _ bool) bool { return v.partition(tp) == nil })
 	return slices.SortedFunc(maps.Keys(partitions), kafka.TopicPartition.Compare)
 }
 

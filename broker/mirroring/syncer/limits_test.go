@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"context"
 	"errors"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/metadata"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
 	"kvorum/internal/testkit/testleak"
@@ -49,6 +51,19 @@ func TestOffsetLimitsRejectOnlyTheGroupThatExceedsThem(t *testing.T) {
 		if first.err != nil || len(first.offsets) != 1 || !errors.Is(second.err, errTooManyOffsets) || len(second.offsets) > 0 {
 			t.Errorf("%s: got groups %+v and %+v", name, first, second)
 		}
+	}
+}
+
+func TestPassSkipsATopicThatWasDeletedAtTheDestination(t *testing.T) {
+	s := New(Config{Images: metadata.NewVisible()})
+	p, deleted := &pass{worker: &worker{syncer: s, local: newClient(nil, maxLocalGroups)}, cfg: &s.cfg}, partition("deleted", 0)
+	if got := p.localPartitions([]*groupCopy{{source: &group{offsets: core.Offsets{deleted: {Offset: 5}}}}}); len(got) > 0 {
+		t.Errorf("got the partitions %v, want none", got)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel() // The pass would otherwise wait for the partition's leader.
+	if got := p.localOffsets(ctx, []kafka.TopicPartition{deleted}, highWatermark); len(got) > 0 {
+		t.Errorf("got the offsets %v, want none", got)
 	}
 }
 

@@ -89,7 +89,7 @@ func (p *pass) localOffsets(ctx context.Context, partitions []kafka.TopicPartiti
 			if _, known := ends[tp]; known {
 				continue
 			}
-			if state := v.image.TopicByName(tp.Topic).Partition(tp.Partition); state != nil {
+			if state := v.partition(tp); state != nil {
 				if leader, ok := p.cfg.localEndpoint(v, state.Leader); ok {
 					leaders[leader] = append(leaders[leader], tp)
 				}

@@ -29,16 +29,16 @@ func (p *pass) planLogStarts(ctx context.Context, topics []core.SourceTopic) map
 	}
 	// The source may have deleted records under a shorter retention that the operator has not accepted.
 	unaccepted := p.findings.Topics(mirror.ConfigPending, mirror.MissingPermission)
-	selects, im := mirrorstate.Selector(p.def.FollowLogStart, ""), p.syncer.view().image
+	selects, v := mirrorstate.Selector(p.def.FollowLogStart, ""), p.syncer.view()
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t core.SourceTopic) bool { return !selects(t.Name) || unaccepted[t.Name] })
 	starts, _ := p.remote.listOffsets(ctx, sourceLeaders(topics), logStart) // The partitions of a leader that fails report that themselves.
 	maps.DeleteFunc(starts, func(tp kafka.TopicPartition, start kafka.Offset) bool {
-		return start == 0 || im.TopicByName(tp.Topic).Partition(tp.Partition) == nil
+		return start == 0 || v.partition(tp) == nil
 	})
 	p.localStarts = p.localOffsets(ctx, slices.SortedFunc(maps.Keys(starts), kafka.TopicPartition.Compare), logStart)
 	planned := map[kafka.TopicPartition]mirror.LogStart{}
 	for tp, local := range p.localStarts {
-		if t := im.TopicByName(tp.Topic); starts[tp] > local {
+		if t := v.image.TopicByName(tp.Topic); starts[tp] > local {
 			planned[tp] = mirror.LogStart{TopicID: t.ID, Partition: tp.Partition, LeaderEpoch: t.Partition(tp.Partition).LeaderEpoch, Offset: starts[tp]}
 		}
 	}

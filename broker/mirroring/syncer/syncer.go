@@ -68,6 +68,14 @@ type view struct {
 	state mirrorstate.State
 }
 
+// partition returns the state of a partition, or nil. An operator can delete a topic between two views of one pass.
+func (v view) partition(tp kafka.TopicPartition) *image.Partition {
+	if t := v.image.TopicByName(tp.Topic); t != nil {
+		return t.Partition(tp.Partition)
+	}
+	return nil
+}
+
 // New returns a Syncer, which coordinates nothing until Run is called.
 func New(cfg Config) *Syncer {
 	s := &Syncer{cfg: cfg, preflights: make(chan struct{}, maxPreflights)}
