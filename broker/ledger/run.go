@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/internal/rpc"
 	"kvorum/internal/clock"
 	"kvorum/protocol"
@@ -26,12 +27,14 @@ func (l *Ledger) OnStop(last func()) { l.last.Store(&last) }
 
 // Run stores every change and hands the losses to the active controller, until ctx is done.
 func (l *Ledger) Run(ctx context.Context, send Send, c clock.Clock) {
-	for retry := false; ctx.Err() == nil; {
-		l.await(ctx, c, retry)
-		retry = !l.Save()
+	for timeout := loop.Forever; ctx.Err() == nil; {
+		loop.Await(ctx, c, l.wake, timeout)
+		if timeout = loop.Forever; !l.Save() {
+			timeout = retryInterval
+		}
 		if err := l.HandOver(ctx, send); err != nil {
 			l.log.Debug("cannot report losses to the controllers", "error", err) // Health reports them in the meantime.
-			retry = true
+			timeout = retryInterval
 		}
 	}
 	if last := l.last.Load(); last != nil {
@@ -49,20 +52,6 @@ func (l *Ledger) HandOver(ctx context.Context, send Send) error {
 		l.remove(batch)
 	}
 	return nil
-}
-
-func (l *Ledger) await(ctx context.Context, c clock.Clock, retry bool) {
-	var due <-chan time.Time
-	if retry {
-		timer := c.NewTimer(retryInterval)
-		defer timer.Stop()
-		due = timer.C()
-	}
-	select {
-	case <-l.wake:
-	case <-due:
-	case <-ctx.Done():
-	}
 }
 
 // report checks first that the active controller knows the request, because any other would close the connection.

@@ -53,14 +53,27 @@ func ForEach[T any](items []T, limit int, f func(T)) {
 
 // Sleep is like clock.Sleep, for any clock.
 func Sleep(ctx context.Context, c clock.Clock, d time.Duration) bool {
-	timer := c.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-ctx.Done():
-		return false
+	return Await(ctx, c, nil, max(d, 0))
+}
+
+// Forever is the timeout of an Await that has none.
+const Forever time.Duration = -1
+
+// Await waits until wake has a signal, the timeout has elapsed or ctx is done. It reports whether the timeout has elapsed. wake may be nil.
+func Await(ctx context.Context, c clock.Clock, wake <-chan struct{}, timeout time.Duration) (elapsed bool) {
+	var due <-chan time.Time
+	if timeout != Forever {
+		timer := c.NewTimer(timeout)
+		defer timer.Stop()
+		due = timer.C()
 	}
+	select {
+	case <-due:
+		return true
+	case <-wake:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // Wake signals a channel with capacity 1, unless a signal is already pending. It never blocks.

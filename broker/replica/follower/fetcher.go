@@ -256,21 +256,9 @@ func (f *fetcher) backoff(failures int) time.Duration {
 	return backoff.Schedule{Initial: max(maximum/50, time.Millisecond), Max: maximum}.Jittered(failures, f.jitter)
 }
 
-// sleep waits until a change is posted or, unless d is negative, until d has elapsed.
+// sleep waits until a change is posted or until d has elapsed.
 func (f *fetcher) sleep(ctx context.Context, d time.Duration) (elapsed bool) {
-	var after <-chan time.Time
-	if d >= 0 {
-		timer := f.client.Clock.NewTimer(d)
-		defer timer.Stop()
-		after = timer.C()
-	}
-	select {
-	case <-f.wake:
-	case <-after:
-		return true
-	case <-ctx.Done():
-	}
-	return false
+	return loop.Await(ctx, f.client.Clock, f.wake, d)
 }
 
 // fetchOnce sends one fetch and processes the response. pause is how long the fetcher has nothing to do, or 0 to continue immediately.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/internal/clock"
 	"kvorum/security/link"
 )
@@ -86,7 +87,7 @@ func (f *fetcher) setPending(r recallFunc) {
 func (f *fetcher) idle(ctx context.Context) {
 	f.endSession()
 	if f.link == nil {
-		f.sleep(ctx, -1)
+		f.sleep(ctx, loop.Forever)
 	} else if f.wasIdle = !f.sleep(ctx, keepAliveInterval); !f.wasIdle {
 		if _, err := f.send(ctx, link.NewAPIVersionsRequest()); err != nil {
 			f.disconnect()

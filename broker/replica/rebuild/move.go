@@ -120,9 +120,7 @@ func (b *Rebuilder) Moves() []*Move {
 
 // RunMoves copies the moving replicas until ctx is done.
 func (b *Rebuilder) RunMoves(ctx context.Context) {
-	timer := b.client.Clock.NewTimer(idleInterval)
-	defer timer.Stop()
-	for {
+	for ctx.Err() == nil {
 		all := b.Moves()
 		copied := 0
 		for _, m := range all {
@@ -135,19 +133,10 @@ func (b *Rebuilder) RunMoves(ctx context.Context) {
 			b.pace(ctx, n, b.wake)
 			b.charge(ctx, m, n)
 		}
-		if copied > 0 {
-			continue
-		}
-		timer.Reset(idleInterval)
-		var pause <-chan time.Time
-		if len(all) > 0 {
-			pause = timer.C()
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-b.wake:
-		case <-pause:
+		if len(all) == 0 {
+			loop.Await(ctx, b.client.Clock, b.wake, loop.Forever)
+		} else if copied == 0 {
+			loop.Await(ctx, b.client.Clock, b.wake, idleInterval)
 		}
 	}
 }

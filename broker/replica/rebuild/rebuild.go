@@ -109,7 +109,7 @@ func (b *Rebuilder) Pace(ctx context.Context, n int) {
 // A rate change takes effect during the sleep, and immediately if the caller passes wake.
 func (b *Rebuilder) pace(ctx context.Context, n int, wake <-chan struct{}) {
 	from := b.nowMs()
-	for {
+	for ctx.Err() == nil {
 		rate := b.rate.Load()
 		var rest int64 // remaining delay in milliseconds for n bytes at this rate
 		if rate > 0 {
@@ -118,15 +118,7 @@ func (b *Rebuilder) pace(ctx context.Context, n int, wake <-chan struct{}) {
 		if rest <= 0 && rate > 0 {
 			return
 		}
-		timer := b.client.Clock.NewTimer(min(max(time.Duration(rest)*time.Millisecond, idleInterval), maxPaceSleep))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return
-		case <-timer.C():
-		case <-wake:
-		}
-		timer.Stop()
+		loop.Await(ctx, b.client.Clock, wake, min(max(time.Duration(rest)*time.Millisecond, idleInterval), maxPaceSleep))
 	}
 }
 
