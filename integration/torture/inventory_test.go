@@ -128,7 +128,7 @@ func (s timerScan) file(prefix string, file *ast.File) {
 	})
 }
 
-var timerCall = regexp.MustCompile(`\.(NewTimer|NewTicker|Sleep|StartAfter|every)$|^time\.(After|Tick)$|(time|lock)\.AfterFunc$`)
+var timerCall = regexp.MustCompile(`\.(NewTimer|NewTicker|Sleep|StartAfter|every)$|^time\.(After|Tick)$|^loop\.Await$|(time|lock)\.AfterFunc$`)
 
 func (s timerScan) declaration(prefix, name string, root ast.Node) {
 	ast.Inspect(root, func(n ast.Node) bool {
