@@ -285,6 +285,7 @@ func (b *Broker) stop(ctx context.Context, stopServices func()) error {
 	b.persister.Close()
 	b.endOffsets.batcher.Close()
 	b.leaders.close()
+	b.groupLags.leaders.close()
 	b.shareStates.Close()
 	stopServices()
 	return errors.Join(err, b.closeAll(ctx))

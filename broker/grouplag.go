@@ -39,6 +39,9 @@ func lagDesc(name, help string, labels ...string) *prometheus.Desc {
 
 // groupLags caches the latest committed offsets and high watermarks.
 type groupLags struct {
+	// leaders has its own connections, so that no offset commit waits for the large requests of a scrape.
+	leaders *leaderQueries
+
 	mu     sync.Mutex // held during a refresh, so that concurrent scrapes share its result
 	at     time.Time
 	groups []group.Summary
@@ -109,7 +112,7 @@ func (b *Broker) logEnds(ctx context.Context, im *image.Image, groups []group.Su
 		}
 	}
 	ends := map[kafka.TopicPartition]kafka.Offset{}
-	for q, found := range b.leaders.HighWatermarks(ctx, slices.Collect(maps.Keys(queries))) {
+	for q, found := range b.groupLags.leaders.HighWatermarks(ctx, slices.Collect(maps.Keys(queries))) {
 		ends[q.TopicPartition] = found.Offset
 	}
 	return ends

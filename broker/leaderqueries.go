@@ -33,10 +33,10 @@ type leaderCall struct {
 // sendQueries sends one request with at most one query for each partition, and adds the successful results to results.
 type sendQueries func(ctx context.Context, conn batcher.Link, queries map[kafka.TopicPartition]group.LeaderQuery, results leaderResults) error
 
-func newLeaderQueries(b *Broker) *leaderQueries {
+func newLeaderQueries(b *Broker, purpose string) *leaderQueries {
 	open := func(send sendQueries) *batcher.Batcher[*leaderCall] {
 		return batcher.New(batcher.Options[*leaderCall]{
-			Dial: b.toBrokersAs("groups"), Key: func(c *leaderCall) any { return c }, MaxInFlight: 2, Timeout: b.cfg.Node.Broker.Group.CommitTimeout,
+			Dial: b.toBrokersAs(purpose), Key: func(c *leaderCall) any { return c }, MaxInFlight: 2, Timeout: b.cfg.Node.Broker.Group.CommitTimeout,
 			SendBatch: func(ctx context.Context, conn batcher.Link, calls []*leaderCall) error {
 				return sendLeaderCalls(ctx, conn, calls, send)
 			},

@@ -116,7 +116,8 @@ func (b *Broker) openServices() {
 	})
 	b.tiers = replicatier.New(b.remoteReader, b.replicas.Client())
 	b.openShareStates()
-	b.leaders = newLeaderQueries(b)
+	b.leaders = newLeaderQueries(b, "groups")
+	b.groupLags.leaders = newLeaderQueries(b, "metrics")
 	b.groups = group.New(group.Config{
 		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
