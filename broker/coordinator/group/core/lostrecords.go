@@ -185,7 +185,8 @@ func (all LostTails) apply(key string, c *Committed) *Committed {
 		suspect.TopicID = l.TopicID
 		suspect.Evidence.Offset = max(c.Offset, c.Evidence.Offset)
 		suspect.Evidence.Suspect = true
-		if !c.Evidence.exists() { // An earlier epoch also shows earlier losses.
+		// An earlier epoch also shows earlier losses, but only if it has reached the offset.
+		if !c.Evidence.Suspect && c.Evidence.Offset < c.Offset {
 			suspect.Evidence.Epoch = l.LeaderEpoch
 		}
 		return &suspect

@@ -157,7 +157,8 @@ func TestOffsetGetsTheEvidenceOfTheFirstLossAfterItsCommit(t *testing.T) {
 		"between both":         {Committed{Offset: 200, CommitMs: 15}, Evidence{Offset: 200, Epoch: 6, Suspect: true}},
 		"after both":           {Committed{Offset: 200, CommitMs: 25}, Evidence{}},
 		"another topic":        {Committed{Offset: 200, TopicID: kafka.UUID{2}}, Evidence{}},
-		"inherited evidence":   {Committed{Offset: 200, Evidence: Evidence{Offset: 90, Epoch: 3}}, Evidence{Offset: 200, Epoch: 3, Suspect: true}},
+		"inherited evidence":   {Committed{Offset: 200, Evidence: Evidence{Offset: 90, Epoch: 3}}, Evidence{Offset: 200, Epoch: 4, Suspect: true}},
+		"own evidence":         {Committed{Offset: 200, Evidence: Evidence{Offset: 200, Epoch: 3}}, Evidence{Offset: 200, Epoch: 3, Suspect: true}},
 		"seen in a late epoch": {Committed{Offset: 200, Evidence: Evidence{Offset: 200, Epoch: 7}}, Evidence{Offset: 200, Epoch: 7}},
 	} {
 		c.stored.ExpireMs = -1
