@@ -102,7 +102,8 @@ func (b Brokers) Partition(old *record.PartitionRecord, minISR int, ends map[kaf
 		}
 		// Another replica may have become the leader after this one stopped.
 		return &next, Kept, inDoubt && b.Stopped[old.Leader] || ahead && silent && len(left) > 1
-	case old.Leader == kafka.NoLeader && !ahead && len(inSync) > 0:
+	case old.Leader == kafka.NoLeader && !ahead && len(inSync) > 0 && (len(left) > 1 || !slices.Contains(old.LastKnownELR, inSync[0])):
+		// A replica that has rebooted is in LastKnownELR, and is not elected alone.
 		return &next, Deferred, false
 	case old.Leader == kafka.NoLeader && !ahead:
 		return &next, Offline, false

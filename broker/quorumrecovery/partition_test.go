@@ -91,6 +91,15 @@ func TestAFencedBrokerLeadsOnlyWithTheLongestLog(t *testing.T) {
 	}
 }
 
+func TestRebootedReplicaWithoutAWitnessIsOffline(t *testing.T) {
+	old := &record.PartitionRecord{Replicas: ids{1, 2, 3}, Leader: kafka.NoLeader, EligibleLeaderReplicas: ids{2}, LastKnownELR: ids{2}}
+	for want, gone := range map[Outcome]ids{Offline: {1, 3}, Deferred: {3}} {
+		if _, got, _ := (Brokers{Gone: setOf(gone...), ELR: true}).Partition(old, 2, nil); got != want {
+			t.Errorf("without the brokers %v: got outcome %d, want %d", gone, got, want)
+		}
+	}
+}
+
 func setOf(brokers ...kafka.BrokerID) map[kafka.BrokerID]bool {
 	set := map[kafka.BrokerID]bool{}
 	for _, id := range brokers {
