@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -93,6 +94,7 @@ type process struct {
 	broker  *broker.Broker // nil if it was killed while it was created
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	crashed atomic.Bool
 }
 
 func (w *world) newMachine(id kafka.BrokerID) *machine {
@@ -134,7 +136,7 @@ func (m *machine) startWith(prepare func(*powerloss.FS)) {
 	p := &process{fs: fs, host: w.network.attach(addressOf(m.id), fs.Killed), cancel: cancel}
 	m.process = p
 	exited := func(err error) {
-		if err != nil && !fs.Killed() && ctx.Err() == nil {
+		if err != nil && !fs.Killed() && !p.crashed.Load() {
 			w.failf("broker %d has exited: %v", m.id, err)
 		}
 	}
@@ -189,9 +191,10 @@ func (w *world) crash(how crash, machines ...*machine) {
 	}
 	for _, m := range machines {
 		w.trace("%s of broker %d", how, m.id)
+		m.process.crashed.Store(true)
 		m.process.fs.KillAfter(0)
 		m.process.host.detach(how == powerLoss)
-		unsynced := pebblevfs.CrashCloneCfg{}
+		var unsynced pebblevfs.CrashCloneCfg
 		if how == kill {
 			unsynced = pebblevfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(w.seed, 0))}
 		}
