@@ -329,7 +329,7 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	if err := p.checkEpoch(in.LeaderEpoch); err != nil {
 		return r, 0, err
 	}
-	if p.leader == nil && (p.follower == nil || !o.AllowFollower) {
+	if p.leader == nil && (!o.AllowFollower || !p.servesAsFollower()) {
 		return r, 0, p.notLeaderError()
 	}
 	if in.LastEpoch > p.epoch && p.mayBeStaleLeader() {
@@ -355,6 +355,16 @@ func (p *Partition) open(o *FetchOptions, in *FetchPartition) (FetchResult, kafk
 	default:
 		return r, core.ReadableTo(r.HighWatermark, p.Log().LogEnd()), nil
 	}
+}
+
+// servesAsFollower reports whether the replica is a follower that consumers may read. A consumer of an incomplete log would skip its gap, and the replica keeps
+// such a log for as long as the partition has no leader. The caller must hold mu.
+func (p *Partition) servesAsFollower() bool {
+	if p.follower == nil {
+		return false
+	}
+	_, incomplete := p.Log().Gap()
+	return !incomplete
 }
 
 // nearest returns the preferred read replica for a consumer. It returns kafka.NoLeader, meaning this broker, if replica.selector.class is not set,

@@ -95,6 +95,27 @@ func TestIncompleteLogReportsItsGapAndKeepsALossThatNoControllerHas(t *testing.T
 	}
 }
 
+func TestIncompleteFollowerServesNoConsumer(t *testing.T) {
+	w := newWorld(t)
+	w.createLocalTopic("a", 1)
+	w.mustProduce("a", 6)
+	w.publish(elect("a", 0, kafka.NoLeader))
+	read := func() error {
+		results := w.fetch(FetchOptions{Replica: Consumer, MaxBytes: 1 << 20, AllowFollower: true}, from("a", 0, 0))
+		ReleaseAll(results)
+		return results[0].Err
+	}
+	if err := read(); err != nil {
+		t.Fatalf("a complete follower returned %v", err)
+	}
+	if err := w.ps.known(tp("a", 0)).Log().MarkGap(2); err != nil {
+		t.Fatal(err)
+	}
+	if err := read(); errcode.CodeOf(err) != errcode.NotLeaderOrFollower {
+		t.Errorf("an incomplete follower returned %v", err)
+	}
+}
+
 func TestAnInterimLeaderAcceptsNoRecordsThatAFollowerMayHave(t *testing.T) {
 	for name, prove := range map[string]func(*world){
 		"the last follower fetches": func(w *world) { w.follow(third, from("a", 0, 0)) },
