@@ -3,8 +3,6 @@
 package brokers
 
 import (
-	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,19 +11,16 @@ import (
 
 	"kvorum/broker/storage/sidecar"
 	"kvorum/integration/kit/history"
-	"kvorum/internal/kafka"
 	"kvorum/internal/vfs/powerloss"
-	"kvorum/metadatalog/losses"
-	"kvorum/protocol/loss"
 )
 
-// rounds lists the faults. A seed runs each round once, in its own order. A round starts in a converged cluster, and all but loseTail leave an intact copy of
-// every acknowledged record.
+// rounds lists the faults. A seed runs each round once, in its own order. A round starts in a converged cluster, and all but the last two leave an intact copy
+// of every acknowledged record.
 var rounds = []func(*world){
 	(*world).crashRepeatedly, (*world).crashRepeatedly, (*world).loseAllPower,
 	(*world).deleteSegment, (*world).deleteManifest, (*world).deleteDirectory, (*world).corruptStoppedReplica,
 	(*world).corruptEveryReplica, (*world).corruptUnreadFollower,
-	(*world).reassignWhileDown, (*world).deleteTopicWhileDown, (*world).loseTail,
+	(*world).reassignWhileDown, (*world).deleteTopicWhileDown, (*world).loseTail, (*world).loseMiddle,
 }
 
 func pick[T any](w *world, from ...T) T { return from[w.random.IntN(len(from))] }
@@ -108,7 +103,17 @@ func (w *world) removeSegment(dir string) {
 	w.remove(pick(w, segments[0], segments[len(segments)-1], pick(w, segments...)))
 }
 
-func (w *world) deleteSegment() { w.removeSegment(w.stoppedReplica()) }
+// anyReplica is like stoppedReplica, but sometimes leaves the broker running.
+func (w *world) anyReplica() string {
+	if w.random.IntN(3) > 0 {
+		return w.stoppedReplica()
+	}
+	synctest.Wait()
+	return pick(w, w.machines...).logDir(w.topics[pick(w, plain, compacted, expiring)])
+}
+
+func (w *world) deleteSegment()   { w.removeSegment(w.anyReplica()) }
+func (w *world) deleteDirectory() { w.remove(w.anyReplica()) }
 
 func (w *world) deleteManifest() {
 	dir := w.stoppedReplica()
@@ -116,15 +121,6 @@ func (w *world) deleteManifest() {
 	if w.random.IntN(2) == 0 {
 		w.removeSegment(dir)
 	}
-}
-
-func (w *world) deleteDirectory() {
-	if w.random.IntN(3) > 0 {
-		w.remove(w.stoppedReplica())
-		return
-	}
-	synctest.Wait()
-	w.remove(pick(w, w.machines...).logDir(w.topics[pick(w, plain, compacted, expiring)]))
 }
 
 // corrupt flips a bit of a batch. It spares the base offset and the leader epoch, which no CRC covers.
@@ -224,51 +220,4 @@ func (w *world) awaitStray(m *machine, t *topic) {
 		return require(slices.ContainsFunc(m.leftovers(t), func(dir string) bool { return !slices.Contains(known, dir) }), "%s is in use", m.logDir(t))
 	})
 	w.coverIf(len(glob(m.logDir(t)+"*-stray")) > 0, strayFound)
-}
-
-// loseTail destroys the last acknowledged record on every replica. The partition must stay offline until the operator has accepted the recorded loss. Its
-// clients run until then, so the history reveals a reused offset.
-func (w *world) loseTail() {
-	t := w.topics[doomed]
-	w.await("a record", func() error { return require(t.history.End() > 0, "%s is empty", t.name) })
-	for _, i := range w.random.Perm(len(w.machines)) {
-		w.machines[i].shutDown()
-	}
-	last := kafka.Offset(t.history.End() - 1)
-	for _, m := range w.machines {
-		batches, err := readLog(m.logDir(t))
-		w.must(err)
-		if w.random.IntN(3) == 0 {
-			w.remove(m.logDir(t))
-			continue
-		}
-		for _, b := range batches {
-			if b.EndOffset() > last {
-				w.remove(b.file)
-			}
-		}
-	}
-	w.startAll()
-	w.awaitLoss(t, loss.UnacceptedTail, last)
-	time.Sleep(5 * time.Second)
-	w.must(require(w.leader(t) == kafka.NoLeader, "%s has a leader although its loss is not accepted", t.name))
-	t.stopClients()
-	w.alterLosses(loss.AcceptSubject, losses.All(w.image()))
-	w.awaitLoss(t, loss.LostTail, last)
-	w.await("a leader after the accepted loss", func() error { return require(w.leader(t) != kafka.NoLeader, "%s is offline", t.name) })
-	w.coverIf(true, lossRecorded)
-	w.await("the recovery from the accepted loss", w.inSync)
-	w.alterLosses(loss.ClearSubject, losses.All(w.image()))
-	w.recreate(t)
-}
-
-// awaitLoss waits until the only entry in the metadata is a loss that includes an offset.
-func (w *world) awaitLoss(t *topic, cause loss.Cause, offset kafka.Offset) {
-	w.await(fmt.Sprint("a recorded ", cause), func() error {
-		all := losses.All(w.image())
-		if len(all) == 0 {
-			return errors.New("no loss is recorded")
-		}
-		return require(len(all) == 1 && all[0].TopicID == t.id && all[0].Cause == cause && all[0].From <= offset, "the metadata has %+v", all)
-	})
 }
