@@ -31,14 +31,14 @@ import (
 )
 
 const (
-	clusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
-	port      = 9092
+	clusterID     = "AAAAAAAAAAAAAAAAAAAAAQ"
+	port          = 9092
+	scrubInterval = 20 * time.Second
 )
 
 // brokerProperties shortens the intervals of the background work, so that all of it happens in every round.
 const brokerProperties = `
 process.roles=broker
-kvorum.scrub.interval.ms=20000
 kvorum.topic.restore.window.ms=5000
 log.retention.check.interval.ms=7000
 log.initial.task.delay.ms=1000
@@ -99,7 +99,8 @@ type process struct {
 
 func (w *world) newMachine(id kafka.BrokerID) *machine {
 	m := &machine{w: w, id: id, dir: filepath.Join(w.dir, fmt.Sprint("data-", id)), journal: filepath.Join(w.dir, fmt.Sprint("journal-", id))}
-	m.node = w.nodeConfig(id, fmt.Sprintf("%slisteners=PLAINTEXT://%s\nlog.dirs=%s", brokerProperties, endpointOf(id), m.dir))
+	m.node = w.nodeConfig(id, fmt.Sprintf("%skvorum.scrub.interval.ms=%d\nlisteners=PLAINTEXT://%s\nlog.dirs=%s",
+		brokerProperties, scrubInterval.Milliseconds(), endpointOf(id), m.dir))
 	_, err := (&storage.Format{ClusterID: clusterID, NodeID: m.node.ID, LogDirs: m.node.LogDirs, MetadataLogDir: m.dir}).Run()
 	w.must(err)
 	w.must(os.MkdirAll(m.storeDir(), vfs.RestrictedDir)) // the mount point

@@ -121,16 +121,22 @@ func (w *world) run() {
 		w.audit()
 		w.trace("the cluster has converged")
 	}
+	w.stopClients()
+	time.Sleep(2 * scrubInterval) // A power loss can tear a producer snapshot that recovery does not need, and only a scrub finds it.
 	w.stopAll()
 	for _, m := range w.machines {
 		w.verify(m)
 	}
 }
 
-func (w *world) stopAll() {
+func (w *world) stopClients() {
 	for _, t := range w.topics {
 		t.stopClients()
 	}
+}
+
+func (w *world) stopAll() {
+	w.stopClients()
 	for _, m := range w.machines {
 		m.shutDown()
 	}
