@@ -168,3 +168,28 @@ func TestEarlierVersionOfTheSameSizeHidesNoBatches(t *testing.T) {
 		t.Errorf("a consumer has received %d batches, and the corruption is %v", len(got), l.corruptions.First())
 	}
 }
+
+func TestWrongEntryOfAnImportedIndexMakesNoGapCorrupt(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := testOptions(t, mem, "/orders-3")
+	o.Config.IndexIntervalBytes = 1
+	l := mustOpen(t, o)
+	must(t, l.gaps.explain(100))
+	for _, at := range []kafka.Offset{0, 1, 3} {
+		_, err := l.AppendFollower(keyedBatch(at), testNow)
+		must(t, err)
+	}
+	must(t, l.Roll(testNow))
+	o = stopAs(t, l, "clean")
+	storagetest.RemoveManifest(t, mem, "/orders-3")
+	path := "/orders-3/" + logfile.Name(0, logfile.Index)
+	entries, err := logfile.Read(mem, path)
+	must(t, err)
+	entries[len(entries)-5] = 2 // The relative offset of the last entry now lies in the gap.
+	must(t, logfile.Write(mem, path, entries))
+	l = mustOpen(t, o)
+	must(t, l.derived.reindex((*l.segments.Load())[0], batch.ErrCorrupt))
+	if c := l.corruptions.First(); c != nil {
+		t.Errorf("the legal gap counts as corrupt: %v", c)
+	}
+}

@@ -151,7 +151,9 @@ func (s *segment) indexedIn(from, to kafka.Offset) (found []kafka.Offset) {
 	if from >= to {
 		return nil
 	}
-	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && from <= last.Last && last.Last < to && s.offsets.Verify() == nil {
+	// Without a checksum, an entry within the file may itself be what is wrong.
+	if last, err := s.offsets.Lookup(math.MaxInt64); err == nil && from <= last.Last && last.Last < to && s.offsets.Verify() == nil &&
+		(s.offsets.Sum() != index.NoSum || last.Position >= s.size.Load()) {
 		found = append(found, last.Last)
 	}
 	if last, err := s.times.Max(); err == nil && from <= last.Offset && last.Offset < to && s.times.Sum() != index.NoSum && s.times.Verify() == nil {
