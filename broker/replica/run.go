@@ -16,6 +16,7 @@ func (ps *Partitions) Run(ctx context.Context) {
 		ps.rebuilder.RunMoves, ps.repairer.Run, ps.runRepairs, ps.truncationGuard.Run, ps.runLosses,
 		func(ctx context.Context) { ps.ledger.Run(ctx, ps.controller.Do, ps.clock) },
 	)
+	_ = ps.truncationGuard.Check() // It lists the copies that the fetchers have made last. After a failure, the next start lists them.
 }
 
 // watchLag checks for lagging followers to remove from the ISRs, at an interval of half the maximum lag (the isr-expiration task of Apache Kafka's

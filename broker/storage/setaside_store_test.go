@@ -66,7 +66,8 @@ func loadSetAside(t *testing.T, fsys vfs.FS) *setaside.Store {
 	t.Helper()
 	s := setaside.NewStore(fsys)
 	j, err := journal.Read(fsys, "/logs")
-	mustSucceed(t, errors.Join(err, s.Load("/logs"), s.Restore("/logs", func(key sidecar.Key) sidecar.Value { return journal.Value{Journal: j, Key: key} })))
+	ages, list := journal.Value{Journal: j, Key: sidecar.SetAsideAges}, journal.Value{Journal: j, Key: sidecar.SetAsideCopies}
+	mustSucceed(t, errors.Join(err, s.Load("/logs"), s.Restore("/logs", ages, list)))
 	return s
 }
 
@@ -222,6 +223,32 @@ func TestDeletedFileIsMissingUntilItReturnsOrItsCopyIsDeleted(t *testing.T) {
 		mustSucceed(t, errors.Join(fsys.Remove(a.Path), s.Check(), s.Delete(a)))
 		wantMissing("after the deletion of the copy", 0)
 	}
+}
+
+// hangingRows is the list of a log directory whose disk hangs.
+type hangingRows struct{ entered, released chan struct{} }
+
+func (hangingRows) Rows() []string { return nil }
+
+func (h hangingRows) SetRows(map[string]string) error {
+	h.entered <- struct{}{}
+	<-h.released
+	return nil
+}
+
+func TestHangingDirectoryDoesNotBlockTheCopiesOfAnother(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s, hung := loadSetAside(t, fsys), hangingRows{make(chan struct{}), make(chan struct{})}
+	other := mustSetAside(t, s, l, 0, true, testNow)
+	mustSucceed(t, errors.Join(fsys.MkdirAll("/hung", 0o755), fsys.Link(other.Path, "/hung/"+fsys.PathBase(other.Path)), s.Load("/hung")))
+	mustSucceed(t, s.Restore("/hung", journal.Value{Journal: journal.New(fsys, "/hung")}, hung))
+	checked := make(chan error)
+	go func() { checked <- s.Check() }()
+	<-hung.entered
+	mustSucceed(t, s.Delete(mustSetAside(t, s, l, 2, true, testNow)))
+	close(hung.released)
+	mustSucceed(t, <-checked)
 }
 
 func TestUnreadableCopyIsReportedUntilItIsRemoved(t *testing.T) {

@@ -67,8 +67,8 @@ func newTruncationGuard(c Config) *TruncationGuard {
 		if dir.Err != nil {
 			continue
 		}
-		value := func(key sidecar.Key) sidecar.Value { return c.Dirs.Value(dir.Path, key) }
-		if err := errors.Join(g.Load(dir.Path), g.Restore(dir.Path, value)); err != nil {
+		ages, list := c.Dirs.Value(dir.Path, sidecar.SetAsideAges), c.Dirs.Rows(dir.Path, sidecar.SetAsideCopies)
+		if err := errors.Join(g.Load(dir.Path), g.Restore(dir.Path, ages, list)); err != nil {
 			c.Client.Log.Error("failed to load set-aside records", "directory", dir.Path, "error", err)
 		}
 	}
@@ -187,7 +187,6 @@ func (g *TruncationGuard) Run(ctx context.Context) {
 		}
 		periodic.SetAsideCheck.DoneIf(succeeded)
 	}
-	_ = g.Check() // It lists the latest copies. After a failure, the next start lists them.
 }
 
 // SetAsideCounts are the metrics of a TruncationGuard.

@@ -29,6 +29,11 @@ func (v value) Store(content any) error {
 	return v.write(func() error { return v.Value.Store(content) })
 }
 
+// SetRows implements sidecar.Rows.
+func (v value) SetRows(rows map[string]string) error {
+	return v.write(func() error { return v.Value.SetRows(rows) })
+}
+
 func (v value) write(store func() error) error {
 	err := v.dir.offline()
 	switch {
@@ -49,7 +54,12 @@ func (v value) write(store func() error) error {
 }
 
 // Value returns a value in the journal of a log directory. The path must be one of log.dirs.
-func (d *Dirs) Value(logDir string, key sidecar.Key) sidecar.Value {
+func (d *Dirs) Value(logDir string, key sidecar.Key) sidecar.Value { return d.valueAt(logDir, key) }
+
+// Rows is like Value for rows.
+func (d *Dirs) Rows(logDir string, key sidecar.Key) sidecar.Rows { return d.valueAt(logDir, key) }
+
+func (d *Dirs) valueAt(logDir string, key sidecar.Key) value {
 	return d.valueIn(d.dirs[slices.IndexFunc(d.dirs, func(dir *directory) bool { return filepath.Clean(dir.Path) == filepath.Clean(logDir) })], key)
 }
 

@@ -41,9 +41,6 @@ type Store struct {
 	// dirs has the values of each log directory. The map changes only at startup.
 	dirs map[string]*saved
 
-	// listing serializes the changes of the saved lists with the removal of files, and is acquired before mu.
-	listing sync.Mutex
-
 	mu     sync.Mutex        // never held during I/O
 	copies map[string]stored // by path
 	// unreadable holds the paths of the files that Load could not describe.
@@ -100,11 +97,11 @@ func (s *Store) Add(t storage.Tail, committed bool, nowMs int64) (storage.SetAsi
 	if err != nil {
 		return a.SetAside, fmt.Errorf("set aside %d bytes of %s in %s: %w", a.Bytes, t.Partition, t.LogDir, err)
 	}
-	s.listing.Lock()
-	defer s.listing.Unlock()
+	dir := s.lockDir(a.Path)
+	defer dir.mu.Unlock()
 	s.put(a)
 	if committed { // A leader change can set aside the tails of thousands of partitions, so the others wait for Check, which also repeats a failed attempt.
-		_ = s.saveList(s.fs.PathDir(a.Path))
+		_ = dir.add(a.SetAside)
 	}
 	return a.SetAside, nil
 }
@@ -186,8 +183,8 @@ func (s *Store) Delete(a storage.SetAside) error {
 // deleteIf removes a copy durably if it meets a condition. The copy leaves the store and the saved list before its file is removed, so Renew cannot succeed
 // for a copy that is being deleted, and a crash does not make it look missing.
 func (s *Store) deleteIf(path string, condition func(stored) bool) error {
-	s.listing.Lock()
-	defer s.listing.Unlock()
+	dir := s.lockDir(path)
+	defer dir.mu.Unlock()
 	s.mu.Lock()
 	a, found := s.copies[path]
 	if found = found && condition(a); found {
@@ -197,11 +194,11 @@ func (s *Store) deleteIf(path string, condition func(stored) bool) error {
 	if !found {
 		return nil
 	}
-	logDir := s.fs.PathDir(path)
-	_ = s.saveList(logDir) // On a full disk, the second attempt has the file's space.
+	unlisted := map[string]string{a.ID: ""}
+	_ = dir.set(unlisted) // On a full disk, the second attempt has the file's space.
 	if err := s.fs.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.put(a)
 		return err
 	}
-	return errors.Join(vfs.SyncDir(s.fs, logDir), s.saveList(logDir))
+	return errors.Join(vfs.SyncDir(s.fs, s.fs.PathDir(path)), dir.set(unlisted))
 }

@@ -26,7 +26,15 @@ type Value interface {
 	Store(content any) error
 }
 
-// Table is like Value for a large set of JSON documents, of which few change at a time.
+// Rows is like Value for a large set of JSON documents, which change one at a time.
+type Rows interface {
+	// Rows returns the documents in no particular order. It does no I/O.
+	Rows() []string
+	// SetRows durably sets documents, and removes those that are empty. After an error, any of the changes may be durable. Calls must not overlap.
+	SetRows(byName map[string]string) error
+}
+
+// Table is like Rows for documents that belong to no particular log directory, and whose owner does not track the changes.
 type Table interface {
 	// Rows returns the documents in no particular order, and whether a damaged journal may have lost any. It does no I/O.
 	Rows() (rows []string, lost bool)

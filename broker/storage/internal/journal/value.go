@@ -36,7 +36,7 @@ func (v Value) Store(content any) error {
 	return v.Journal.File.Store(map[string]string{valueKey + string(v.Key): string(text)})
 }
 
-// Rows returns the values whose keys are rows of this one.
+// Rows implements sidecar.Rows.
 func (v Value) Rows() (rows []string) {
 	prefix := valueKey + string(v.Key.Row(""))
 	for _, name := range v.Journal.Keys(prefix) {
@@ -45,16 +45,25 @@ func (v Value) Rows() (rows []string) {
 	return rows
 }
 
-// StoreRows durably replaces the result of Rows, and sets the value itself to a time.
+// SetRows implements sidecar.Rows.
+func (v Value) SetRows(rows map[string]string) error { return v.Journal.File.Store(v.entries(rows)) }
+
+// StoreRows durably replaces all rows, and sets the value itself to a time.
 func (v Value) StoreRows(rows map[string]string, ms int64) error {
-	prefix, entries := valueKey+string(v.Key.Row("")), map[string]string{valueKey + string(v.Key): strconv.FormatInt(ms, 10)}
+	entries, prefix := v.entries(rows), valueKey+string(v.Key.Row(""))
 	for _, name := range v.Journal.Keys(prefix) {
-		entries[prefix+name] = ""
+		entries[prefix+name] = rows[name]
 	}
-	for name, row := range rows {
-		entries[prefix+name] = row
-	}
+	entries[valueKey+string(v.Key)] = strconv.FormatInt(ms, 10)
 	return v.Journal.File.Store(entries)
+}
+
+func (v Value) entries(rows map[string]string) map[string]string {
+	entries := make(map[string]string, len(rows))
+	for name, row := range rows {
+		entries[valueKey+string(v.Key.Row(name))] = row
+	}
+	return entries
 }
 
 // Import sets the values that an earlier release has left, without any I/O.
