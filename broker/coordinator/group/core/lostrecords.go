@@ -25,10 +25,12 @@ type Evidence struct {
 	Member uint32
 	// Suspect is true if a recorded loss may precede the offset. A consumer then never gets the offset unchecked.
 	Suspect bool
+	// Chosen is true, and the other fields are zero, if a non-member has committed an offset beyond the high watermark. No loss lowers such an offset.
+	Chosen bool
 }
 
-// evidenceSize excludes the byte that follows if Evidence.Suspect is true.
-const evidenceSize = 16
+// evidenceSize excludes the byte that follows if the evidence is suspect or chosen.
+const evidenceSize, suspectByte, chosenByte = 16, 1, 2
 
 func (e Evidence) exists() bool { return e.Offset > 0 }
 
@@ -37,7 +39,9 @@ func (e Evidence) encode() []byte {
 	b = binary.BigEndian.AppendUint32(b, uint32(e.Epoch))
 	b = binary.BigEndian.AppendUint32(b, e.Member)
 	if e.Suspect {
-		b = append(b, 1)
+		b = append(b, suspectByte)
+	} else if e.Chosen {
+		b = append(b, chosenByte)
 	}
 	return b
 }
@@ -49,7 +53,7 @@ func parseEvidence(b []byte) (Evidence, error) {
 	}
 	return Evidence{
 		Offset: kafka.Offset(binary.BigEndian.Uint64(b)), Epoch: kafka.LeaderEpoch(binary.BigEndian.Uint32(b[8:])), Member: binary.BigEndian.Uint32(b[12:]),
-		Suspect: len(b) > evidenceSize && b[evidenceSize] == 1,
+		Suspect: len(b) > evidenceSize && b[evidenceSize] == suspectByte, Chosen: len(b) > evidenceSize && b[evidenceSize] == chosenByte,
 	}, nil
 }
 
@@ -84,7 +88,7 @@ func (t *step) evidenceFor(ref offsetRef, key string, c *Committed, sender *comm
 		// The records may have been lost since the consumer read them. Only a non-member can deliberately commit beyond the end of the log.
 		return Evidence{Offset: min(c.Offset, old.Evidence.Offset), Epoch: old.Evidence.Epoch, Member: member, Suspect: old.Evidence.Suspect}
 	}
-	return Evidence{}
+	return Evidence{Chosen: known && sender.member == ""}
 }
 
 // repeats reports whether c comes from a consumer that has not moved since the commit that old has evidence for. Once old has been lowered, a
@@ -170,7 +174,7 @@ func (e *Env) lostTailsAfter(ms int64) logcore.TimerChange {
 // apply returns a copy of an offset with the evidence of the first loss that followed its commit. It returns c itself, which may be nil, if that changes
 // nothing. Every use of evidence calls apply, so that no result depends on whether storeLostTails has run.
 func (all LostTails) apply(key string, c *Committed) *Committed {
-	if len(all) == 0 || c == nil || c.ExpireMs != -1 || c.Offset <= 0 {
+	if len(all) == 0 || c == nil || c.ExpireMs != -1 || c.Offset <= 0 || c.Evidence.Chosen {
 		return c
 	}
 	ref := parseOffsetKey(key)

@@ -83,7 +83,7 @@ func (c *Committed) value() []byte {
 	if c.ExpireMs != -1 {
 		v.Version = offsetExpiringVersion
 	}
-	if c.Evidence.exists() {
+	if c.Evidence != (Evidence{}) {
 		v.UnknownTags.Set(owntag.CommitEvidence, c.Evidence.encode())
 	}
 	return v.AppendTo(make([]byte, 0, 48+len(c.Metadata)))
