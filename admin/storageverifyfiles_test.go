@@ -26,6 +26,7 @@ func TestVerifyChecksEveryFileOfADirectory(t *testing.T) {
 	dir, c := t.TempDir(), engine.NewLogConfig(config.Layers{}, nil)
 	d, err := logdirs.Open(logdirs.Options{
 		FS: vfs.Default, Directories: []logdirs.Directory{{Path: dir}}, OpenFiles: 8, Clock: clock.System, Config: func(string) engine.LogConfig { return c },
+		Lost: func(kafka.TopicPartition, engine.Loss) {},
 	})
 	must(err)
 	_, err = d.Create(kafka.TopicPartition{Topic: "kvorum"}, kafka.TopicID{1}, c, kafka.DirectoryUnassigned)

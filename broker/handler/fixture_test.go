@@ -75,7 +75,7 @@ func newFixture(t testing.TB, change ...func(*Config)) *fixture {
 		FS: fs, Directories: []logdirs.Directory{{Path: "/logs", ID: kafka.UUID{7}}}, OpenFiles: 64,
 		Config:          func(topic string) storage.LogConfig { return w.replicas.TopicConfig(topic) },
 		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
-		Clock: clock.System, Random: rand.Reader,
+		Clock: clock.System, Random: rand.Reader, Lost: func(kafka.TopicPartition, storage.Loss) {},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ func newPartition(t tester, replicas int, compact bool) partition {
 		c.SegmentBytes, c.IndexIntervalBytes, c.Compact = int64(2000+700*i), 300, compact
 		r := &replica{t: t, peers: &p, options: logdirs.Options{
 			FS: pebblevfs.NewCrashableMem(), OpenFiles: 64, RecoveryThreads: 1, ProducerExpirationMs: 1 << 60, Times: logdirs.DefaultTimes, Clock: clock.System,
-			Config: func(string) storage.LogConfig { return c }, Random: rand.NewChaCha8([32]byte{}),
+			Config: func(string) storage.LogConfig { return c }, Random: rand.NewChaCha8([32]byte{}), Lost: func(kafka.TopicPartition, storage.Loss) {},
 			Directories: []logdirs.Directory{{Path: "/logs", ID: kafka.UUID{0xd0, byte(i + 1)}}},
 		}}
 		must(t, errors.Join(r.options.FS.MkdirAll("/logs", 0o755), vfs.SyncDir(r.options.FS, "/")))

@@ -29,7 +29,7 @@ func newDiskWorld(t testing.TB) *world {
 		FS: w.fs, Directories: []logdirs.Directory{{Path: t.TempDir(), ID: directory}}, OpenFiles: 1000,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
 		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
-		Clock: clock.System, Random: rand.Reader,
+		Clock: clock.System, Random: rand.Reader, Lost: func(kafka.TopicPartition, storage.Loss) {},
 	})
 	if err != nil {
 		t.Fatal(err)

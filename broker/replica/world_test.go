@@ -48,7 +48,7 @@ type world struct {
 	// more lists log directories in addition to /logs, and disks holds their disk space monitors.
 	more  []logdirs.Directory
 	disks map[string]*diskspace.Disk
-	// lost enables loss detection at the next start.
+	// lost receives the losses that the log directories detect. It may be nil.
 	lost func(kafka.TopicPartition, storage.Loss)
 
 	requests chan kmsg.Request
@@ -103,7 +103,12 @@ func (w *world) start(static map[string]string) {
 		FS: w.fs, Directories: directories, Disks: w.disks, OpenFiles: openFiles,
 		Config:          func(topic string) storage.LogConfig { return w.ps.TopicConfig(topic) },
 		RecoveryThreads: 2, ProducerExpirationMs: 86_400_000, Times: logdirs.DefaultTimes,
-		Clock: clock.System, Random: rand.Reader, Events: reopenOnly{w}, Lost: w.lost,
+		Clock: clock.System, Random: rand.Reader, Events: reopenOnly{w},
+		Lost: func(p kafka.TopicPartition, loss storage.Loss) {
+			if w.lost != nil {
+				w.lost(p, loss)
+			}
+		},
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -16,13 +16,7 @@ type testEvents struct {
 	vanished func(kafka.TopicPartition)
 }
 
-// eventsOf returns the testEvents of o, which it adds on the first call.
-func eventsOf(o *Options) *testEvents {
-	if o.Events == nil {
-		o.Events = new(testEvents)
-	}
-	return o.Events.(*testEvents)
-}
+func eventsOf(o *Options) *testEvents { return o.Events.(*testEvents) }
 
 func (e *testEvents) Failed(id kafka.DirectoryID, err error) {
 	if e.failed != nil {

@@ -13,10 +13,7 @@ import (
 // storage.Log.CheckDerived does the same for the files of a partition.
 func (d *Dirs) CheckFiles() error {
 	var errs []error
-	for _, dir := range d.dirs {
-		if dir.offline() != nil {
-			continue
-		}
+	for dir := range d.online {
 		damaged, err := dir.journal.Check()
 		if damaged {
 			d.o.Logger.Warn("rewriting corrupt journal", "file", d.o.FS.PathJoin(dir.Path, sidecar.Journal.Name))

@@ -14,10 +14,7 @@ var checkpointSeed = maphash.MakeSeed()
 
 // checkpointAll writes the named checkpoint file in every online directory.
 func (d *Dirs) checkpointAll(name string) {
-	for _, dir := range d.dirs {
-		if dir.offline() != nil {
-			continue
-		}
+	for dir := range d.online {
 		if err := d.writeCheckpoint(dir, name, false); err != nil {
 			d.diskError(dir, err)
 			continue
@@ -138,9 +135,7 @@ func (d *Dirs) saveStart(p kafka.TopicPartition) error {
 		return fmt.Errorf("%s: %w", p, ErrNoLog)
 	}
 	if err := d.writeCheckpoint(e.parent, checkpoint.LogStart, false); err != nil {
-		err = fmt.Errorf("checkpoint the log start offset of %s: %w", p, err)
-		d.diskError(e.parent, err)
-		return err
+		return d.diskErrorf(e.parent, "checkpoint the log start offset of %s: %w", p, err)
 	}
 	return nil
 }

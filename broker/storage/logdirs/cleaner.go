@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/clock"
@@ -71,7 +72,7 @@ func (c *Cleaner) run(ctx context.Context) {
 		running []context.CancelFunc
 	)
 	defer work.Wait()
-	for {
+	for ctx.Err() == nil {
 		for len(running) < c.tuning.Load().Cleaner.Threads {
 			one, stop := context.WithCancel(ctx)
 			running = append(running, stop)
@@ -80,27 +81,15 @@ func (c *Cleaner) run(ctx context.Context) {
 		for maximum := max(c.tuning.Load().Cleaner.Threads, 0); len(running) > maximum; running = running[:len(running)-1] {
 			running[len(running)-1]()
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-c.tuned:
-		}
+		loop.Await(ctx, c.o.Clock, c.tuned, loop.Forever)
 	}
 }
 
 // runOne compacts logs, dirtiest first. Canceling ctx aborts the current compaction. Canceling one stops this cleaner after the current compaction.
 func (c *Cleaner) runOne(ctx, one context.Context) {
-	timer := c.o.Clock.NewTimer(c.tuning.Load().Cleaner.Backoff)
-	defer timer.Stop()
-	for {
-		select {
-		case <-one.Done():
-			return
-		case <-timer.C():
-		}
+	for c.pause(one, c.tuning.Load().Cleaner.Backoff) {
 		for one.Err() == nil && c.cleanDirtiest(ctx, one) {
 		}
-		timer.Reset(c.tuning.Load().Cleaner.Backoff)
 	}
 }
 

@@ -67,9 +67,7 @@ func (c *Cleaner) setCleaned(e *logEntry, at kafka.Offset) error {
 // save writes the checkpoint of a directory. dir.writing must be held.
 func (c *Cleaner) save(dir *directory) error {
 	err := c.logs.writeOffsets(dir, checkpoint.Cleaner, c.cleanedIn(dir), true)
-	if err != nil {
-		c.diskError(dir, err)
-	}
+	c.diskError(dir, err)
 	return err
 }
 

@@ -3,10 +3,10 @@ package logdirs
 import (
 	"context"
 	"errors"
-	"fmt"
 	iofs "io/fs"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -67,7 +67,7 @@ func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config stora
 	d.partitions[p] = e
 	e.parent.logs++
 	d.uncreated = append(d.uncreated, e)
-	signal(d.wakeCreator)
+	loop.Wake(d.wakeCreator)
 	return e, nil
 }
 
@@ -124,11 +124,7 @@ const maxCreatePauses = 50
 // runDirCreator creates the directories of new logs until ctx is done.
 func (d *Dirs) runDirCreator(ctx context.Context) {
 	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.wakeCreator:
-		}
+		loop.Await(ctx, d.o.Clock, d.wakeCreator, loop.Forever)
 		if !d.pause(ctx, createDelay) {
 			return
 		}
@@ -167,7 +163,7 @@ func (d *Dirs) retryPendingDirs() {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	if len(d.uncreated) > 0 {
-		signal(d.wakeCreator)
+		loop.Wake(d.wakeCreator)
 	}
 }
 
@@ -201,9 +197,7 @@ func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 	fs := d.o.FS
 	// An open log takes the leader epoch checkpoint to be durable, but the deletion may have written it without an fsync.
 	if err := d.syncFile(fs.PathJoin(parent.Path, from, checkpoint.EpochsFile)); err != nil && !errors.Is(err, iofs.ErrNotExist) {
-		err = fmt.Errorf("fsync the leader epochs of %s in log directory %s: %w", from, parent.Path, err)
-		d.diskError(parent, err)
-		return err
+		return d.diskErrorf(parent, "fsync the leader epochs of %s in log directory %s: %w", from, parent.Path, err)
 	}
 	if err := d.renameIn(parent, from, name); err != nil {
 		return err

@@ -57,8 +57,6 @@ func (d *Dirs) removeLogs(kind dirKind, ps []kafka.TopicPartition, rename func(i
 // renames is the set of log directories in which directories were renamed, with the logs that were removed that way.
 type renames map[*directory][]*logEntry
 
-func (r renames) add(e *logEntry) { r[e.parent] = append(r[e.parent], e) }
-
 // checkpointed reports whether the checkpoints must be rewritten after the removal of a log. A log that never had records has no checkpoint above 0, which
 // is harmless to leave.
 func (e *logEntry) checkpointed() bool {
@@ -86,22 +84,18 @@ func (d *Dirs) syncRenamed(renamed renames) (errs []error) {
 
 // syncAfterRename fsyncs a log directory and handles a failure.
 func (env *environment) syncAfterRename(parent *directory) error {
-	err := parent.sync()
-	if err != nil {
-		err = fmt.Errorf("fsync log directory %s after a rename: %w", parent.Path, err)
-		env.diskError(parent, err)
+	if err := parent.sync(); err != nil {
+		return env.diskErrorf(parent, "fsync log directory %s after a rename: %w", parent.Path, err)
 	}
-	return err
+	return nil
 }
 
 // renameIn renames a directory within a log directory, without an fsync, and handles a failure.
 func (env *environment) renameIn(parent *directory, from, to string) error {
-	err := env.o.FS.Rename(env.o.FS.PathJoin(parent.Path, from), env.o.FS.PathJoin(parent.Path, to))
-	if err != nil {
-		err = fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
-		env.diskError(parent, err)
+	if err := env.o.FS.Rename(env.o.FS.PathJoin(parent.Path, from), env.o.FS.PathJoin(parent.Path, to)); err != nil {
+		return env.diskErrorf(parent, "rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
 	}
-	return err
+	return nil
 }
 
 // detach removes the entry of a partition from the inventory and from d.partitions, and returns it.
@@ -139,9 +133,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 	}
 	if recorded := e.recordedTopicID(); kind == stray && !recorded.IsZero() {
 		if err := persistTopicID(d.o.FS, d.o.FS.PathJoin(e.parent.Path, e.name), recorded); err != nil {
-			err = fmt.Errorf("flush the topic ID of stray log %s: %w", e.partition, err)
-			d.diskError(e.parent, err)
-			return true, err
+			return true, d.diskErrorf(e.parent, "flush the topic ID of stray log %s: %w", e.partition, err)
 		}
 	}
 	if kind == stray && d.isBlank(e) {

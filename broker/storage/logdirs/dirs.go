@@ -60,10 +60,8 @@ type Options struct {
 	Random io.Reader // source of the IDs in the names of deleted and stray directories
 	Logger *slog.Logger
 
-	// Events may be nil if Lost is.
 	Events Events
-	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns,
-	// and must not call Dirs. If Lost is nil, losses are not detected.
+	// Lost is called when a log that is being opened has lost records. It must record the loss durably before it returns, and must not call Dirs.
 	Lost func(kafka.TopicPartition, storage.Loss)
 }
 
@@ -200,7 +198,7 @@ type directory struct {
 	journal                  *journal.Journal
 	journalFailed, takenOver atomic.Bool
 
-	inventory *inventory // nil unless losses are detected
+	inventory *inventory // empty if the directory failed before scan had read it
 	listedAt  time.Time  // the directory's modification time when findVanished last listed it
 }
 
@@ -254,13 +252,13 @@ func Open(o Options) (*Dirs, error) {
 	if d.o.Logger == nil {
 		d.o.Logger = slog.New(slog.DiscardHandler)
 	}
-	var failed error
-	online := 0
+	var failed []error
 	for _, where := range o.Directories {
 		dir := &directory{Directory: where, disk: o.Disks[where.Path], written: map[string]uint64{}, offsetsHash: map[string]uint64{}}
 		dir.shared = watched.Wrap(o.FS, dir.disk, &dir.sharedWait)
 		dir.rollPace.NowMs = d.nowMs
 		dir.journal = journal.New(dir.shared, where.Path)
+		dir.inventory = newInventory(dir.shared, dir.journal)
 		d.dirs = append(d.dirs, dir)
 		err := where.Err
 		if err == nil {
@@ -270,15 +268,13 @@ func Open(o Options) (*Dirs, error) {
 		if errors.Is(err, errLocked) || errors.As(err, &twice) {
 			return nil, errors.Join(err, d.unlock())
 		}
-		if err == nil {
-			online++
-			continue
+		if err != nil {
+			d.fail(dir, err)
+			failed = append(failed, err)
 		}
-		d.fail(dir, err)
-		failed = errors.Join(failed, err)
 	}
-	if online == 0 {
-		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(failed, d.unlock()))
+	if len(failed) == len(d.dirs) {
+		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(append(failed, d.unlock())...))
 	}
 	return d, nil
 }
@@ -430,14 +426,20 @@ func (d *Dirs) DirectoryOf(p kafka.TopicPartition) (kafka.DirectoryID, bool) {
 }
 
 // Online returns the IDs of the online directories, in the order of log.dirs.
-func (d *Dirs) Online() []kafka.DirectoryID {
-	var ids []kafka.DirectoryID
-	for _, dir := range d.dirs {
-		if dir.failure.Load() == nil {
-			ids = append(ids, dir.ID)
-		}
+func (d *Dirs) Online() (ids []kafka.DirectoryID) {
+	for dir := range d.online {
+		ids = append(ids, dir.ID)
 	}
 	return ids
+}
+
+// online yields the online directories, in the order of log.dirs.
+func (env *environment) online(yield func(*directory) bool) {
+	for _, dir := range env.dirs {
+		if dir.failure.Load() == nil && !yield(dir) {
+			return
+		}
+	}
 }
 
 // list returns the current entries that match of, sorted by topic and partition so that background tasks run in a deterministic order.

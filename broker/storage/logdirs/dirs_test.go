@@ -40,6 +40,7 @@ func dirsOptions(t testing.TB, fsys vfs.FS, paths ...string) Options {
 		FS: fsys, OpenFiles: 64, RecoveryThreads: 2, ProducerExpirationMs: 86_400_000,
 		Config: func(string) storage.LogConfig { return storage.NewLogConfig(config.Layers{}, nil) },
 		Times:  DefaultTimes, Clock: clock.System, Random: seeded(1),
+		Events: new(testEvents), Lost: func(kafka.TopicPartition, storage.Loss) {},
 	}
 	for i, path := range paths {
 		if err := fsys.MkdirAll(path, 0o755); err != nil {

@@ -56,13 +56,20 @@ func (env *environment) reportExhaustion(dir *directory, then string, err error)
 // exhaustionLogIntervalMs is the minimum interval between log messages about resource exhaustion in one directory.
 const exhaustionLogIntervalMs = 60_000
 
-// diskError handles an I/O error on a file that does not belong to a log.
+// diskError handles an I/O error on a file that does not belong to a log. err may be nil.
 func (env *environment) diskError(dir *directory, err error) {
 	if vfs.Exhausted(err) {
 		env.reportExhaustion(dir, "the write will be retried", err)
-		return
+	} else if err != nil {
+		env.fail(dir, err)
 	}
-	env.fail(dir, err)
+}
+
+// diskErrorf is like diskError for an error that it formats, and returns that error.
+func (env *environment) diskErrorf(dir *directory, format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	env.diskError(dir, err)
+	return err
 }
 
 // checkFsync takes a directory offline if err is a failed fsync. It is for operations that are retried after any other error.
@@ -96,16 +103,12 @@ func (d *Dirs) handleFailure(dir *directory) {
 			d.Moves.detach(e.partition)
 		}
 	}
-	if d.o.Events != nil {
-		d.o.Events.Failed(dir.ID, cause)
-	}
+	d.o.Events.Failed(dir.ID, cause)
 }
 
 // probe takes a directory offline if a write to it fails. When one log fails to open, this distinguishes a corrupt log from a failed disk.
 func (d *Dirs) probe(dir *directory) {
-	if err := d.writeCheckpoint(dir, checkpoint.RecoveryPoint, true); err != nil {
-		d.diskError(dir, err)
-	}
+	d.diskError(dir, d.writeCheckpoint(dir, checkpoint.RecoveryPoint, true))
 }
 
 // clearPending removes a log from all sets of pending work.
@@ -144,7 +147,7 @@ func (d *Dirs) reopenExhausted() {
 			d.o.Logger.Error("cannot reopen log after running out of disk space or file descriptors", "partition", e.partition.String(), "error", err)
 			d.probe(e.parent)
 		}
-		if again != nil && d.o.Events != nil && !e.future {
+		if again != nil && !e.future {
 			d.o.Events.Reopened(again) // e.mu must not be held, because Moves.Finish waits for it while holding the owner's locks.
 		}
 	}
@@ -211,7 +214,7 @@ func (d *Dirs) retryFailedOpens(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if l := d.retry(e); l != nil && d.o.Events != nil && !e.future {
+		if l := d.retry(e); l != nil && !e.future {
 			d.o.Events.Reopened(l)
 		}
 	}

@@ -3,6 +3,7 @@ package logdirs
 import (
 	"context"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 )
 
@@ -11,19 +12,15 @@ func (d *Dirs) noteUnflushed(l *storage.Log) {
 	d.mu.Lock()
 	d.unflushed[l] = true
 	d.mu.Unlock()
-	signal(d.wake)
+	loop.Wake(d.wake)
 }
 
 // flushWanted flushes logs that have rolled a segment, so that a crash leaves little to
 // recover (UnifiedLog.roll). It also flushes truncated logs. The truncation is already
 // durable, and the flush syncs the remaining records and removes the truncation marker.
 func (d *Dirs) flushWanted(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.wake:
-		}
+	for ctx.Err() == nil {
+		loop.Await(ctx, d.o.Clock, d.wake, loop.Forever)
 		for l := d.nextUnflushed(); l != nil && ctx.Err() == nil; l = d.nextUnflushed() {
 			_ = l.Flush() // logFailed handles a failure.
 		}

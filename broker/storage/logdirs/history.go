@@ -24,11 +24,9 @@ func (d *Dirs) Histories() map[string]historyid.Copy {
 
 // SetHistory records the history of the online directories. It is durable on return, unless a disk is full.
 func (d *Dirs) SetHistory(c historyid.Copy) {
-	for _, dir := range d.dirs {
-		if dir.offline() == nil {
-			dir.journal.SetHistory(c.String())
-			d.journalWritten(dir, dir.journal.Sync())
-		}
+	for dir := range d.online {
+		dir.journal.SetHistory(c.String())
+		d.journalWritten(dir, dir.journal.Sync())
 	}
 }
 

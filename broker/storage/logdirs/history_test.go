@@ -10,7 +10,7 @@ import (
 )
 
 func TestOnlyADirectoryWithLogsInsistsOnItsHistory(t *testing.T) {
-	d := mustOpenDirs(t, inventoryOptions(t, pebblevfs.NewMem(), "/a"))
+	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	own := historyid.Copy{History: historyid.History{ID: kafka.UUID{1}}, End: 50}
 	d.SetHistory(own)
 	if got := d.Histories(); len(got) != 0 {

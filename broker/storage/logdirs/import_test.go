@@ -219,7 +219,7 @@ func TestPendingImportFollowsTheDirectory(t *testing.T) {
 	} {
 		for _, keepsManifest := range []bool{true, false} {
 			x := visitedLedger(t, keepsManifest)
-			d := mustOpenDirs(t, inventoryOptions(t, x.mem, "/a"))
+			d := mustOpenDirs(t, dirsOptions(t, x.mem, "/a"))
 			before(x, d)
 			mustSucceed(t, d.Close(3))
 			x.open()
@@ -232,7 +232,7 @@ func TestPendingImportFollowsTheDirectory(t *testing.T) {
 
 func TestImportOutlivesAJournalThatCannotBeWritten(t *testing.T) {
 	x := visitedLedger(t, true)
-	_ = mustOpenDirs(t, inventoryOptions(t, errorfs.Wrap(x.mem, errorfs.InjectorFunc(failJournal)), "/a")).Close(3) // It still writes the checkpoints.
+	_ = mustOpenDirs(t, dirsOptions(t, errorfs.Wrap(x.mem, errorfs.InjectorFunc(failJournal)), "/a")).Close(3) // It still writes the checkpoints.
 	if x.open(); x.l.LogStart() != 9 || x.l.Corruptions().First() != nil {
 		t.Errorf("after Apache Kafka: got the start %d and the corruption %v", x.l.LogStart(), x.l.Corruptions().First())
 	}
@@ -260,7 +260,7 @@ func TestExpectationDoesNotApplyToANamesake(t *testing.T) {
 	l, err := x.d.Create(p, kafka.TopicID{0xbb}, defaultConfig(), kafka.DirectoryUnassigned)
 	mustSucceed(t, err, l.CreateDir())
 	x.stop()
-	if loss := mustGet(t, mustOpenDirs(t, inventoryOptions(t, x.mem, "/a")), p).Loss(); loss != nil {
+	if loss := mustGet(t, mustOpenDirs(t, dirsOptions(t, x.mem, "/a")), p).Loss(); loss != nil {
 		t.Errorf("the new log reports %+v", loss)
 	}
 }

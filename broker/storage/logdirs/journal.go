@@ -30,7 +30,7 @@ func newManifestID() editlog.ID { return editlog.ID(rand.Int64N(math.MaxInt64) +
 // markForeign records that another program wrote the logs of a directory last. It must succeed before any of them is opened or renamed. An outdated manifest
 // gets the mark itself. A current or future log without one is listed in the journal, because a manifest for each would delay the startup.
 func (d *Dirs) markForeign(dir *directory, names []string) error {
-	return parallel(names, closeConcurrency, func(name string) error {
+	return parallel(names, func(name string) error {
 		_, kind := parseDirName(name)
 		if kind == notPartition {
 			return nil
@@ -163,10 +163,8 @@ func (d *Dirs) journalWritten(dir *directory, err error) {
 
 // syncJournals makes the edits of the journals durable.
 func (d *Dirs) syncJournals() {
-	for _, dir := range d.dirs {
-		if dir.offline() == nil {
-			d.journalWritten(dir, errors.Join(d.ensureTakenOver(dir), dir.journal.Sync()))
-		}
+	for dir := range d.online {
+		d.journalWritten(dir, errors.Join(d.ensureTakenOver(dir), dir.journal.Sync()))
 	}
 }
 

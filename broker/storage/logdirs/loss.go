@@ -19,9 +19,6 @@ import (
 
 // openInventory takes the inventory from the journal. If the directory has none, the checkpoints tell which partitions had records. names lists the directory.
 func (d *Dirs) openInventory(dir *directory, names []string, recovery, high checkpoint.Offsets) {
-	if d.o.Lost == nil {
-		return
-	}
 	inv := newInventory(dir.shared, dir.journal)
 	for _, offsets := range []checkpoint.Offsets{recovery, high} {
 		for p, offset := range offsets {
@@ -65,7 +62,7 @@ func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
 // must be called before any log is opened.
 func (d *Dirs) AssumeNoLostWrites() {
 	for _, dir := range d.dirs {
-		if dir.noLostWrites = dir.inventory != nil && dir.inventory.previous.Recovered; dir.noLostWrites {
+		if dir.noLostWrites = dir.inventory.previous.Recovered; dir.noLostWrites {
 			d.markRecovered(dir)
 		}
 	}
@@ -74,7 +71,7 @@ func (d *Dirs) AssumeNoLostWrites() {
 // markRecovered records that the directory has no torn log, unless one still waits for its recovery.
 func (d *Dirs) markRecovered(dir *directory) {
 	waits := func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil }
-	if dir.inventory != nil && dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.list(waits)) == 0) {
+	if dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.list(waits)) == 0) {
 		dir.journal.SetStart(journal.Start{Ns: dir.journal.Start().Ns, Recovered: true})
 		d.saveJournal(dir)
 	}
@@ -85,7 +82,7 @@ func (d *Dirs) markRecovered(dir *directory) {
 func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Offsets) {
 	for _, offsets := range checkpoints {
 		for p, offset := range offsets {
-			if e := d.partitions[p]; dir.inventory != nil && offset > 0 && (e == nil || e.parent != dir) {
+			if e := d.partitions[p]; offset > 0 && (e == nil || e.parent != dir) {
 				d.refreshCheckpoints(dir)
 				return
 			}
@@ -96,9 +93,7 @@ func (d *Dirs) dropStaleCheckpoints(dir *directory, checkpoints ...checkpoint.Of
 // refreshCheckpoints durably writes the checkpoints of a directory that have changed.
 func (d *Dirs) refreshCheckpoints(dir *directory) {
 	for _, name := range []string{checkpoint.RecoveryPoint, checkpoint.LogStart, checkpoint.HighWatermark} {
-		if err := d.writeCheckpoint(dir, name, false); err != nil {
-			d.diskError(dir, err)
-		}
+		d.diskError(dir, d.writeCheckpoint(dir, name, false))
 	}
 }
 
@@ -106,7 +101,7 @@ func (d *Dirs) refreshCheckpoints(dir *directory) {
 // reads the file only if the inventory does, so it is cheap enough to call for every log at startup.
 func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
 	for _, dir := range d.dirs {
-		if dir.ID != s.Directory || dir.inventory == nil || s.Future {
+		if dir.ID != s.Directory || s.Future {
 			continue
 		}
 		if e, ok := dir.inventory.get(s.Partition); ok && !e.Topic.IsZero() && e.Topic != topic {
@@ -119,9 +114,6 @@ func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
 
 // listed returns the inventory entry of a partition, unless the entry belongs to another topic with the same name.
 func (dir *directory) listed(p kafka.TopicPartition, topic kafka.TopicID) (journal.Log, bool) {
-	if dir.inventory == nil {
-		return journal.Log{}, false
-	}
 	e, ok := dir.inventory.get(p)
 	return e, ok && (e.Topic == topic || e.Topic.IsZero())
 }
@@ -150,7 +142,7 @@ func metadataChangedNs(fs vfs.FS, path string) int64 {
 
 // verifyOpened completes the checks of a log that was just opened, and updates the inventory. e.mu must be held.
 func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
-	if d.o.Lost == nil || e.future || l.TopicID().IsZero() {
+	if e.future || l.TopicID().IsZero() {
 		return
 	}
 	if e.killed && l.Loss() == nil && d.replaced(e.parent, l) {
@@ -187,7 +179,7 @@ func (d *Dirs) replaced(dir *directory, l *storage.Log) bool {
 // replica's log directory according to the controllers.
 func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned kafka.DirectoryID) *storage.Loss {
 	online := d.Online()
-	if d.o.Lost == nil || planted.Is(planted.TrustLostLog) {
+	if planted.Is(planted.TrustLostLog) {
 		return nil
 	}
 	for _, dir := range d.dirs {
@@ -208,10 +200,8 @@ func (d *Dirs) Expected(p kafka.TopicPartition, topic kafka.TopicID, assigned ka
 
 // OnlinePaths returns the paths of the online directories.
 func (d *Dirs) OnlinePaths() (paths []string) {
-	for _, dir := range d.dirs {
-		if dir.failure.Load() == nil {
-			paths = append(paths, dir.Path)
-		}
+	for dir := range d.online {
+		paths = append(paths, dir.Path)
 	}
 	return paths
 }
@@ -227,18 +217,13 @@ func (d *Dirs) forgetIn(dir *directory, p kafka.TopicPartition) {
 	if dir.offline() != nil {
 		return
 	}
-	if dir.inventory != nil {
-		dir.inventory.remove(p)
-	}
+	dir.inventory.remove(p)
 	d.forgetManifest(dir, p.String())
 }
 
 // ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.
 func (d *Dirs) ForgetUnless(assigned func(kafka.TopicPartition) bool) {
 	for _, dir := range d.dirs {
-		if dir.inventory == nil {
-			continue
-		}
 		for p := range dir.inventory.all() {
 			if !assigned(p) {
 				d.Forget(p)
@@ -250,10 +235,7 @@ func (d *Dirs) ForgetUnless(assigned func(kafka.TopicPartition) bool) {
 // findVanished reports open logs whose directory was removed while the broker was running. Appends to an open file would
 // otherwise continue to succeed. It lists a log directory only if the directory's modification time has changed.
 func (d *Dirs) findVanished() {
-	for _, dir := range d.dirs {
-		if dir.inventory == nil || dir.offline() != nil {
-			continue
-		}
+	for dir := range d.online {
 		info, err := d.o.FS.Stat(dir.Path)
 		if err != nil || info.ModTime().Equal(dir.listedAt) {
 			continue // If the directory is inaccessible, the next checkpoint takes it offline.

@@ -326,8 +326,7 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 // renameDir durably renames a directory within a log directory.
 func (m *Moves) renameDir(parent *directory, from, to string) error {
 	if err := parent.wal.Release(from, to); err != nil { // If an earlier release has failed, a replay would overwrite the log that takes the name.
-		m.diskError(parent, err)
-		return fmt.Errorf("rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
+		return m.diskErrorf(parent, "rename %s to %s in log directory %s: %w", from, to, parent.Path, err)
 	}
 	if err := m.renameIn(parent, from, to); err != nil {
 		return err

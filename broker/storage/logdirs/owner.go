@@ -14,29 +14,24 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, Disk: e.parent.disk, SharedWait: &e.parent.sharedWait, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
-		RollPace: &e.parent.rollPace, ManifestID: newManifestID(),
+		RollPace: &e.parent.rollPace, ManifestID: newManifestID(), Owner: &logOwner{dirs: d, entry: e, name: e.name, topic: topic},
 		// The controllers do not rely on a future log, but it must know whether it is incomplete when it becomes current.
-		DetectLoss: d.o.Lost != nil,
+		DetectLoss: true,
 	}
-	owner := &logOwner{dirs: d, entry: e, name: e.name, topic: topic, inventoried: o.DetectLoss && !e.future}
-	if o.Owner = owner; owner.inventoried {
+	if !e.future {
 		_, o.HadSegments = e.parent.listed(e.partition, topic)
 		o.HighWatermark, o.NoLostWrites = e.high, e.killed && e.parent.noLostWrites
-	}
-	if !e.future { // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
-		o.WAL = e.parent.wal
+		o.WAL = e.parent.wal // The write-ahead log identifies a log by its directory name, and no acknowledgement depends on a future log.
 	}
 	return o
 }
 
-// logOwner implements storage.Owner for one log.
+// logOwner implements storage.Owner for one log. A future log is not in the inventory, and its losses do not concern the controllers.
 type logOwner struct {
 	dirs  *Dirs
 	entry *logEntry
 	name  string // of the partition directory
 	topic kafka.TopicID
-	// inventoried is true if the log belongs in the inventory, and its losses concern the controllers.
-	inventoried bool
 }
 
 func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
@@ -54,7 +49,7 @@ func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
 
 func (o *logOwner) SegmentCreated(l *storage.Log) {
 	o.dirs.firstAppends.Add(1)
-	if o.inventoried {
+	if !o.entry.future {
 		o.dirs.addToInventory(o.entry.parent, l)
 	}
 }
@@ -68,7 +63,7 @@ func (o *logOwner) Lost(loss storage.Loss) {
 		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery)
 	}
 	loss.Restored = o.entry.restored
-	if o.inventoried {
+	if !o.entry.future {
 		o.dirs.o.Lost(o.entry.partition, loss)
 	}
 }

@@ -9,10 +9,8 @@ import (
 
 // A purge is not in the metadata log. Each broker remembers the latest ones, for the deletions that it has yet to apply and for the brokers that were down.
 
-const (
-	// MaxPurged is the number of purged topics that the broker remembers. An older purge that a broker has missed ends with the restore window.
-	MaxPurged = 1000
-)
+// MaxPurged is the number of purged topics that the broker remembers. An older purge that a broker has missed ends with the restore window.
+const MaxPurged = 1000
 
 // PurgedTopic is the purge of one deletion of a topic. A restored topic keeps its ID, so the ID alone does not identify a deletion.
 type PurgedTopic struct {
@@ -105,10 +103,10 @@ func (r *Retained) savePurged() {
 	changed := r.purgedChanged
 	r.purgedChanged = false
 	r.mu.Unlock()
-	for _, dir := range r.dirs {
-		if !changed || dir.offline() != nil {
-			continue
-		}
+	if !changed {
+		return
+	}
+	for dir := range r.online {
 		if err := r.valueIn(dir, sidecar.PurgedTopics).Store(r.Purges()); err != nil {
 			r.o.Logger.Warn("cannot save the list of purged topics", "path", dir.Path, "error", err)
 		}

@@ -24,7 +24,7 @@ func (d *Dirs) remove(e *logEntry, renamed renames, rename func() (done bool, er
 		defer d.mu.Unlock()
 		d.failedRemovals[e.name] = failedRemoval{e, rename, err}
 	} else if done {
-		renamed.add(e)
+		renamed[e.parent] = append(renamed[e.parent], e)
 	}
 	return err
 }

@@ -57,7 +57,7 @@ func TestFailedRenameIsRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewCrashableMem()
 			fsys, full := fullFor(mem, errorfs.OpRename, "t-0")
-			o := inventoryOptions(t, fsys, "/a", "/b")
+			o := dirsOptions(t, fsys, "/a", "/b")
 			d := mustOpenDirs(t, o)
 			appendSigned(t, d, p, old)
 			if full.Store(true); c.remove(d) == nil || d.retryRemovals() == nil {
@@ -98,7 +98,7 @@ func TestFailedRenameIsRetried(t *testing.T) {
 func TestStrayKeepsItsTopicIDOnAFullDisk(t *testing.T) {
 	mem := pebblevfs.NewMem()
 	fsys, full := fullFor(mem, errorfs.OpFileWrite, checkpoint.PartitionMetadata)
-	o, p := inventoryOptions(t, fsys, "/a"), part("t", 0)
+	o, p := dirsOptions(t, fsys, "/a"), part("t", 0)
 	d := mustOpenDirs(t, o)
 	appendSigned(t, d, p, topicA)
 	mustSucceed(t, d.unlock(), mem.Remove("/a/t-0/"+checkpoint.PartitionMetadata))
@@ -116,7 +116,7 @@ func TestStrayKeepsItsTopicIDOnAFullDisk(t *testing.T) {
 
 func TestNewLogDoesNotAdoptRecords(t *testing.T) {
 	mem := pebblevfs.NewMem()
-	d := mustOpenDirs(t, inventoryOptions(t, mem, "/a"))
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	l := appendSigned(t, d, part("t", 0), signedTopic(1))
 	mustSucceed(t, l.Close(), mem.Rename("/a/t-0", "/a/t-1"))
 	if mustCreate(t, d, part("t", 1)).CreateDir() == nil {

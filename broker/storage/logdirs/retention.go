@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
@@ -42,18 +43,12 @@ type Retention struct {
 
 // run applies retention periodically until ctx is done.
 func (r *Retention) run(ctx context.Context) {
-	timer := r.o.Clock.NewTimer(r.o.Times.FirstRetention)
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
+	for delay := r.o.Times.FirstRetention; ; delay = r.o.Times.Retention {
+		if loop.Await(ctx, r.o.Clock, r.early, delay); ctx.Err() != nil {
 			return
-		case <-timer.C():
-		case <-r.early:
 		}
 		r.apply(ctx)
 		r.lastMs.Store(r.nowMs())
-		timer.Reset(r.o.Times.Retention)
 	}
 }
 
@@ -63,7 +58,7 @@ func (r *Retention) expedite() {
 		return
 	}
 	if r.due.Load() || slices.ContainsFunc(r.dirs, func(dir *directory) bool { return dir.low() && dir.offline() == nil }) {
-		signal(r.early)
+		loop.Wake(r.early)
 	}
 }
 

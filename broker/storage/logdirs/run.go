@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -26,11 +27,9 @@ func (d *Dirs) Run(ctx context.Context) {
 	work.Go(func() { d.files.RunWriteback(ctx) })
 	work.Go(func() { d.runDirCreator(ctx) })
 	work.Go(func() { d.awaitConfig(ctx); d.Retention.run(ctx) })
+	work.Go(func() { d.every(ctx, d.o.Times.ProducerExpiry, func() { d.Retention.expireProducers(ctx) }) })
 	work.Go(func() {
-		d.every(ctx, d.o.Times.ProducerExpiry, d.o.Times.ProducerExpiry, func() { d.Retention.expireProducers(ctx) })
-	})
-	work.Go(func() {
-		d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
+		d.every(ctx, d.o.Times.Probe, func() {
 			d.flushOld(ctx)
 			d.Retention.expedite()
 			d.deleter.deleteDue()
@@ -42,8 +41,8 @@ func (d *Dirs) Run(ctx context.Context) {
 			d.syncJournals()
 		})
 	})
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.Retained.maintain) }) // separate, because it waits for fsyncs
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, d.Retention.evictCopied) })
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.Retained.maintain) }) // separate, because it waits for fsyncs
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.Retention.evictCopied) })
 	work.Go(func() { d.reconcileTiering(ctx) })
 	work.Go(func() { d.Cleaner.run(ctx) })
 	d.runCheckpoints(ctx)
@@ -82,23 +81,16 @@ func (d *Dirs) runCheckpoints(ctx context.Context) {
 	}
 }
 
-// every calls f after the delay first, and then again interval after each call returns.
-func (env *environment) every(ctx context.Context, first, interval time.Duration, f func()) {
-	for delay := first; env.pause(ctx, delay); delay = interval {
+// every calls f repeatedly until ctx is done, and waits for interval before each call.
+func (env *environment) every(ctx context.Context, interval time.Duration, f func()) {
+	for env.pause(ctx, interval) {
 		f()
 	}
 }
 
 // pause waits for a duration. It returns false if ctx is done first.
 func (env *environment) pause(ctx context.Context, duration time.Duration) bool {
-	timer := env.o.Clock.NewTimer(duration)
-	defer timer.Stop()
-	select {
-	case <-timer.C():
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return loop.Sleep(ctx, env.o.Clock, duration)
 }
 
 // recoverAll opens all logs of a directory that was not shut down cleanly, so that the next shutdown can be clean. It also opens those that await their import,
@@ -117,48 +109,25 @@ func (d *Dirs) recoverAll(ctx context.Context, dir *directory) {
 	} else {
 		d.o.Logger.Info("recovering logs after unclean shutdown", "path", dir.Path, "logs", len(todo))
 	}
-	parallel(todo, d.tuning.Load().RecoveryThreads, func(e *logEntry) error {
+	loop.ForEach(todo, max(d.tuning.Load().RecoveryThreads, 1), func(e *logEntry) {
 		if ctx.Err() == nil {
 			_, _ = d.open(e) // open logs any error.
 		}
-		return nil
 	})
 	d.o.Logger.Info("log recovery complete", "path", dir.Path, "logs", len(todo), "took", d.o.Clock.Now().Sub(from))
 }
 
-// parallel calls f for every element, with at most concurrency calls in flight.
-func parallel[T any](all []T, concurrency int, f func(T) error) error {
-	var (
-		work sync.WaitGroup
-		mu   sync.Mutex
-		errs []error
-	)
-	next := make(chan T)
-	for range max(concurrency, 1) {
-		work.Go(func() {
-			for e := range next {
-				if err := f(e); err != nil {
-					mu.Lock()
-					errs = append(errs, err)
-					mu.Unlock()
-				}
-			}
-		})
-	}
-	for _, e := range all {
-		next <- e
-	}
-	close(next)
-	work.Wait()
+// parallel calls f for every element, with at most closeConcurrency calls in flight, and returns all errors.
+func parallel[T any](all []T, f func(T) error) error {
+	var mu sync.Mutex
+	var errs []error
+	loop.ForEach(all, closeConcurrency, func(item T) {
+		err := f(item)
+		mu.Lock()
+		defer mu.Unlock()
+		errs = append(errs, err)
+	})
 	return errors.Join(errs...)
-}
-
-// signal wakes the current or next receiver on c without blocking.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default: // A signal is already pending.
-	}
 }
 
 // Close flushes and closes all logs and writes the checkpoints. In each directory whose logs are all clean, it writes the clean shutdown marker with
@@ -194,7 +163,7 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 	if dirtyLogs(all) >= closeConcurrency {
 		_ = vfs.WriteBack(d.o.FS, dir.Path) // The fsync of each log reports any write error.
 	}
-	err := parallel(all, closeConcurrency, func(e *logEntry) error {
+	err := parallel(all, func(e *logEntry) error {
 		l := e.log.Load()
 		if l == nil && e.restored && !e.clean {
 			l, _ = d.open(e) // The log was restored but never opened, so it still needs recovery.
@@ -219,12 +188,10 @@ func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 		err = errors.Join(err, d.writeCheckpoint(dir, name, false))
 	}
 	err = errors.Join(err, d.checkCheckpoints(dir))
-	var idErr error // The journal or a description still has these IDs, so this error does not prevent a clean shutdown.
-	if dir.inventory != nil {
-		idErr = d.settleClosedTopicIDs(dir, all)
-		if clean { // Every log with a segment file has been flushed.
-			dir.inventory.dropAllIDs()
-		}
+	// The journal or a description still has these IDs, so this error does not prevent a clean shutdown.
+	idErr := d.settleClosedTopicIDs(dir, all)
+	if clean { // Every log with a segment file has been flushed.
+		dir.inventory.dropAllIDs()
 	}
 	dir.journal.SetClosed(epoch)
 	d.journalWritten(dir, d.ensureTakenOver(dir))

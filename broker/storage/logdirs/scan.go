@@ -97,9 +97,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 		}
 		d.partitions[e.partition] = e
 		e.parent.logs++
-		if inv := e.parent.inventory; inv != nil {
-			e.id.Store(inv.id(e.partition))
-		}
+		e.id.Store(e.parent.inventory.id(e.partition))
 	case future:
 		return d.Moves.load(e)
 	case deleting:

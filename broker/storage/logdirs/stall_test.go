@@ -14,7 +14,6 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/diskspace"
-	"kvorum/internal/kafka"
 )
 
 // The first append waits for the fsyncs of the inventory and the log directory, and the second for those that create the write-ahead log.
@@ -35,7 +34,7 @@ func TestNoTwoFsyncsShareAStallTimeout(t *testing.T) {
 				}
 				return nil
 			})), "/a")
-			o.Disks, o.Lost = map[string]*diskspace.Disk{"/a": disk}, func(kafka.TopicPartition, storage.Loss) {}
+			o.Disks = map[string]*diskspace.Disk{"/a": disk}
 			d := mustOpenDirs(t, o)
 			l := mustCreate(t, d, flushed)
 			slow.Store(true)

@@ -19,19 +19,16 @@ func (d *Dirs) reconcileTiering(ctx context.Context) {
 	if d.o.Metadata == nil {
 		return
 	}
-	ctx, done := context.WithCancel(ctx)
-	defer done()
-	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
-		if !d.o.Metadata.ConfigCurrent() {
+	for d.pause(ctx, d.o.Times.Probe) {
+		if d.o.Metadata.ConfigCurrent() {
+			for _, e := range d.listAll(nil) {
+				if l := e.log.Load(); l != nil && !l.Tiering().IsLocal() {
+					l.Tiering().Reconcile()
+				}
+			}
 			return
 		}
-		for _, e := range d.listAll(nil) {
-			if l := e.log.Load(); l != nil && !l.Tiering().IsLocal() {
-				l.Tiering().Reconcile()
-			}
-		}
-		done()
-	})
+	}
 }
 
 // TieringProblems reports the replicas that lack their earliest records because their topic is no longer tiered. It also works on a broker without

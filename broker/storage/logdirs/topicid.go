@@ -22,8 +22,8 @@ import (
 
 // queueTopicID makes the inventory responsible for the topic ID of a log that has no segment file.
 func (e *logEntry) queueTopicID(topic kafka.TopicID) {
-	if inv := e.parent.inventory; inv != nil && !e.future && !topic.IsZero() {
-		e.id.Store(inv.queueID(e.partition, topic))
+	if !e.future && !topic.IsZero() {
+		e.id.Store(e.parent.inventory.queueID(e.partition, topic))
 	}
 }
 
@@ -51,9 +51,6 @@ func (d *Dirs) commitTopicID(e *logEntry) (bool, error) {
 
 // dropTopicIDs removes the records of logs in one log directory. Each log must have a durable partition.metadata, or have durably lost its directory's name.
 func (d *Dirs) dropTopicIDs(dir *directory, logs ...*logEntry) {
-	if dir.inventory == nil {
-		return
-	}
 	records := make([]*idRecord, len(logs))
 	for i, e := range logs {
 		records[i] = e.id.Swap(nil)
@@ -139,7 +136,7 @@ func persistTopicID(fs vfs.FS, path string, recorded kafka.TopicID) error {
 type TopicIDs struct {
 	fs       vfs.FS
 	logDir   string
-	recorded map[kafka.TopicPartition]*idRecord
+	recorded map[string]kafka.TopicID // by directory name
 }
 
 // TopicIDsIn reads the topic IDs that a log directory has for its unflushed logs. If they are unreadable, only the partitions' own files apply.
@@ -148,26 +145,19 @@ func TopicIDsIn(fs vfs.FS, logDir string) *TopicIDs {
 	if _, clean, err := checkpoint.ReadCleanShutdown(fs, logDir); clean || err != nil {
 		return t
 	}
-	if inv, err := readInventory(fs, logDir); err == nil {
-		t.recorded = inv.ids
+	if j, err := journal.Read(fs, logDir); err == nil {
+		t.recorded = j.TopicIDs()
 	}
 	return t
 }
 
 // Of returns the topic ID that a broker would find for a partition. ok is false if there is none.
 func (t *TopicIDs) Of(p kafka.TopicPartition) (id kafka.TopicID, ok bool, err error) {
-	if r := t.recorded[p]; r != nil {
-		id = r.topic
-	}
-	return readTopicID(t.fs, t.fs.PathJoin(t.logDir, p.String()), id)
+	return readTopicID(t.fs, t.fs.PathJoin(t.logDir, p.String()), t.recorded[p.String()])
 }
 
 // Restorable reports whether the partition.metadata of a partition is lost, and a broker would restore it from the inventory.
 func (t *TopicIDs) Restorable(p kafka.TopicPartition) bool {
-	r := t.recorded[p]
-	if r == nil {
-		return false
-	}
-	lost, err := lostTopicID(t.fs, t.fs.PathJoin(t.logDir, p.String()), r.topic)
+	lost, err := lostTopicID(t.fs, t.fs.PathJoin(t.logDir, p.String()), t.recorded[p.String()])
 	return lost && err == nil
 }

@@ -63,7 +63,7 @@ func (inv *inventory) settleAll(logDir string, skip map[string]bool, s *settling
 		return fmt.Errorf("list log directory %s: %w", logDir, err)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return skip[name] })
-	err = parallel(names, closeConcurrency, func(name string) error {
+	err = parallel(names, func(name string) error {
 		if err := inv.settle(logDir, name, s); err != nil {
 			return fmt.Errorf("restore the topic ID of %s in %s: %w", name, logDir, err)
 		}

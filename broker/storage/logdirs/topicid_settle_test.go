@@ -36,7 +36,7 @@ func TestNoEmptyPartitionMetadataRemains(t *testing.T) {
 	for name, settle := range settlers {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewCrashableMem()
-			o := inventoryOptions(t, mem, "/a")
+			o := dirsOptions(t, mem, "/a")
 			d := mustOpenDirs(t, o)
 			appendSigned(t, d, part("t", 0), topicA)
 			appendSigned(t, d, part("t", 1), topicA)
@@ -70,7 +70,7 @@ func TestASettledTopicIDIsNoLoss(t *testing.T) {
 	p := part("t", 0)
 	run := func(name string, lost bool, settle func(*testing.T, Options)) {
 		t.Run(name, func(t *testing.T) {
-			o := inventoryOptions(t, vfs.Default, t.TempDir())
+			o := dirsOptions(t, vfs.Default, t.TempDir())
 			losses := 0
 			o.Lost = func(kafka.TopicPartition, storage.Loss) { losses++ }
 			d := mustOpenDirs(t, o)
@@ -134,7 +134,7 @@ func TestFlushedRecordsNeedNoInventory(t *testing.T) {
 		for _, history := range []string{"new", "killed", "empty at a clean shutdown"} {
 			t.Run(name+"/"+history, func(t *testing.T) {
 				mem := pebblevfs.NewCrashableMem()
-				o := inventoryOptions(t, mem, "/a")
+				o := dirsOptions(t, mem, "/a")
 				d := mustOpenDirs(t, o)
 				switch l := mustCreate(t, d, p); history {
 				case "killed":
@@ -156,13 +156,13 @@ func TestFlushedRecordsNeedNoInventory(t *testing.T) {
 func TestShutdownSyncsTopicIDsConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem, release := pebblevfs.NewMem(), make(chan struct{})
-		d := mustOpenDirs(t, inventoryOptions(t, mem, "/a"))
+		d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 		for _, topic := range []string{"t", "u", "v"} {
 			appendSigned(t, d, part(topic, 0), topicA)
 		}
 		mustSucceed(t, d.unlock())
 		var syncing atomic.Int32
-		d = mustOpenDirs(t, inventoryOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		d = mustOpenDirs(t, dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if (op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData) && strings.HasSuffix(op.Path, checkpoint.PartitionMetadata) {
 				syncing.Add(1)
 				<-release

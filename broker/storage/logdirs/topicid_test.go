@@ -24,17 +24,10 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// inventoryOptions is like dirsOptions, for log directories with an inventory, as a broker has them.
-func inventoryOptions(t *testing.T, fsys vfs.FS, paths ...string) Options {
-	o := dirsOptions(t, fsys, paths...)
-	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
-	return o
-}
-
 func TestFirstAppendsShareTheirFsyncs(t *testing.T) {
 	const partitions = 200
 	var syncs atomic.Int32
-	o := inventoryOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	o := dirsOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileSync || op.Kind == errorfs.OpFileSyncData {
 			syncs.Add(1)
 		}
@@ -101,7 +94,6 @@ func signatureIn(fsys vfs.FS, dir string) string {
 // number of logs whose ID only the inventory had.
 func checkSignatures(t *testing.T, o Options, name string) (restored int) {
 	t.Helper()
-	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
 	offline := TopicIDsIn(o.FS, "/a")
 	d := mustOpenDirs(t, o)
 	for _, k := range d.Retained.List() {
@@ -175,7 +167,7 @@ func TestRecordsKeepTheirTopicIDAfterACrash(t *testing.T) {
 		}
 		return nil
 	}
-	o = inventoryOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(check)), "/a", "/b")
+	o = dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(check)), "/a", "/b")
 	d := mustOpenDirs(t, o)
 	p0, p1, p2 := part("t", 0), part("t", 1), part("t", 2)
 	appendSigned(t, d, p0, signedTopic(1))
@@ -239,7 +231,7 @@ func TestARecordedTopicIDDoesNotApply(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			mem := pebblevfs.NewMem()
-			o := inventoryOptions(t, mem, "/a")
+			o := dirsOptions(t, mem, "/a")
 			d := mustOpenDirs(t, o)
 			appendSigned(t, d, part("t", 0), signedTopic(1))
 			mustSucceed(t, mem.Remove(metadata))
@@ -256,7 +248,7 @@ func TestARecordedTopicIDDoesNotApply(t *testing.T) {
 
 func TestPersistTopicIDs(t *testing.T) {
 	mem := pebblevfs.NewCrashableMem()
-	d := mustOpenDirs(t, inventoryOptions(t, mem, "/a"))
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	mustCreate(t, d, part("no-directory", 0))
 	appendSigned(t, d, part("t", 0), topicA)
 	appendSigned(t, d, part("t", 1), topicA)
@@ -281,7 +273,7 @@ func TestPersistTopicIDs(t *testing.T) {
 
 // TestARestoredTopicIDIsNoLoss uses the operating system's files, because the inventory compares their inode change times.
 func TestARestoredTopicIDIsNoLoss(t *testing.T) {
-	o := inventoryOptions(t, vfs.Default, t.TempDir())
+	o := dirsOptions(t, vfs.Default, t.TempDir())
 	o.Lost = func(p kafka.TopicPartition, loss storage.Loss) { t.Errorf("%s reports a loss: %+v", p, loss) }
 	d := mustOpenDirs(t, o)
 	l := appendSigned(t, d, part("t", 0), topicA)
@@ -298,7 +290,7 @@ func TestARestoredTopicIDIsNoLoss(t *testing.T) {
 
 func TestTopicIDRecordsDoNotAccumulate(t *testing.T) {
 	mem := pebblevfs.NewMem()
-	d := mustOpenDirs(t, inventoryOptions(t, mem, "/a"))
+	d := mustOpenDirs(t, dirsOptions(t, mem, "/a"))
 	want := func(when string, inMemory, inFile int) {
 		t.Helper()
 		inv := d.dirs[0].inventory
@@ -333,7 +325,7 @@ func TestFirstAppendWithAFailingInventory(t *testing.T) {
 		}
 		return nil
 	})), errorfs.OpFileSync, checkpoint.PartitionMetadata)
-	d := mustOpenDirs(t, inventoryOptions(t, fsys, "/a"))
+	d := mustOpenDirs(t, dirsOptions(t, fsys, "/a"))
 	failing, failure = errorfs.OpFileWriteAt, syscall.ENOSPC
 	appendSigned(t, d, part("t", 0), topicA)
 	if failures != 1 || syncs.Load() != 1 {

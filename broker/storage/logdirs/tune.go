@@ -1,6 +1,9 @@
 package logdirs
 
-import "kvorum/broker/storage"
+import (
+	"kvorum/broker/internal/loop"
+	"kvorum/broker/storage"
+)
 
 // Tuning contains the Options that can change at run time.
 type Tuning struct {
@@ -19,5 +22,5 @@ func (d *Dirs) Tune(t Tuning) {
 			}
 		}
 	}
-	signal(d.Cleaner.tuned)
+	loop.Wake(d.Cleaner.tuned)
 }

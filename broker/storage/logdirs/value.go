@@ -65,8 +65,8 @@ func (d *Dirs) valueAt(logDir string, key sidecar.Key) value {
 
 // Values returns a value for each online log directory, in the order of log.dirs.
 func (d *Dirs) Values(key sidecar.Key) (all []sidecar.Value) {
-	for _, path := range d.OnlinePaths() {
-		all = append(all, d.Value(path, key))
+	for dir := range d.online {
+		all = append(all, d.valueIn(dir, key))
 	}
 	return all
 }

@@ -188,7 +188,7 @@ func TestValueCannotBeStoredAfterClose(t *testing.T) {
 
 func TestValueOnAFullDiskReleasesTheReserve(t *testing.T) {
 	var full atomic.Bool
-	o := inventoryOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	o := dirsOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && op.Kind == errorfs.OpFileWrite {
 			return syscall.ENOSPC
 		}

@@ -41,7 +41,7 @@ func (d *Dirs) openWAL(dir *directory) error {
 // recallCorruptWAL sets walCorrupt if the previous process may have set WAL files aside, and has stopped before it opened all logs.
 func (dir *directory) recallCorruptWAL(names []string) {
 	setAside := slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, wal.SetAsidePrefix) })
-	dir.walCorrupt = dir.walCorrupt || setAside && dir.inventory != nil && !dir.inventory.previous.Recovered
+	dir.walCorrupt = dir.walCorrupt || setAside && !dir.inventory.previous.Recovered
 }
 
 // flushNamed flushes the open log in a partition directory, and reports whether it succeeded.
@@ -64,18 +64,18 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 		return
 	}
 	lastMs, drained := d.nowMs(), false
-	d.every(ctx, d.o.Times.Probe, d.o.Times.Probe, func() {
+	d.every(ctx, d.o.Times.Probe, func() {
 		if dir.offline() != nil {
 			return
 		}
 		if drained = dir.low() || drained && !dir.fitsWAL(); drained {
-			d.walError(dir, dir.wal.Drain())
+			d.diskError(dir, dir.wal.Drain())
 			return
 		}
-		d.walError(dir, dir.wal.Resume())
+		d.diskError(dir, dir.wal.Resume())
 		if now := d.nowMs(); dir.wal.NeedsCheckpoint() || now-lastMs >= walCheckpointInterval.Milliseconds() {
 			lastMs = now
-			d.walError(dir, dir.wal.Checkpoint(func(steps int) { d.pauseCheckpoint(ctx, dir, steps) }))
+			d.diskError(dir, dir.wal.Checkpoint(func(steps int) { d.pauseCheckpoint(ctx, dir, steps) }))
 		}
 	})
 }
@@ -94,12 +94,6 @@ func (d *Dirs) pauseCheckpoint(ctx context.Context, dir *directory, steps int) {
 	}
 }
 
-func (d *Dirs) walError(dir *directory, err error) {
-	if err != nil {
-		d.diskError(dir, err)
-	}
-}
-
 // releaseFromWAL releases the logs of partitions that are about to be removed. Each log also does that when it is closed, but one call for all of them
 // shares the fsyncs.
 func (d *Dirs) releaseFromWAL(ps []kafka.TopicPartition) {
@@ -107,10 +101,8 @@ func (d *Dirs) releaseFromWAL(ps []kafka.TopicPartition) {
 	for i, p := range ps {
 		names[i] = dirName(p, current, kafka.UUID{})
 	}
-	for _, dir := range d.dirs {
-		if dir.offline() == nil {
-			d.walError(dir, dir.wal.Release(names...))
-		}
+	for dir := range d.online {
+		d.diskError(dir, dir.wal.Release(names...))
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
-	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
@@ -28,10 +27,12 @@ func countOps(fsys vfs.FS, kind errorfs.OpKind, name string) (vfs.FS, *atomic.In
 	})), n
 }
 
+// TestTheTopicIDIsSyncedOnceBeforeTheFirstRecord covers a log that cannot leave its topic ID to the journal.
 func TestTheTopicIDIsSyncedOnceBeforeTheFirstRecord(t *testing.T) {
 	for _, start := range []kafka.Offset{0, 100} {
 		fsys, syncs := countOps(pebblevfs.NewMem(), errorfs.OpFileSync, checkpoint.PartitionMetadata)
 		d := mustOpenDirs(t, dirsOptions(t, fsys, "/a"))
+		d.dirs[0].journalFailed.Store(true)
 		l := mustCreate(t, d, part("t", 0))
 		if start > 0 {
 			if err := l.TruncateFullyAndStartAt(start); err != nil {
@@ -85,7 +86,6 @@ func TestRemovalsDoNotRetryAFailedJournalWrite(t *testing.T) {
 		}
 		return nil
 	})), "/a")
-	o.Lost = func(kafka.TopicPartition, storage.Loss) {}
 	d := mustOpenDirs(t, o)
 	var all []kafka.TopicPartition
 	for i := range 20 {

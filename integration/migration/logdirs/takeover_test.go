@@ -295,7 +295,8 @@ func open(t *testing.T, node *peer.Node) *logdirs.Dirs {
 			}
 			return storage.NewLogConfig(config.Layers{}, overrides)
 		},
-		Times: logdirs.DefaultTimes, Clock: clock.System, Random: rand.Reader,
+		Times: logdirs.DefaultTimes, Clock: clock.System, Random: rand.Reader, Events: noEvents{t},
+		Lost:    func(p kafka.TopicPartition, loss storage.Loss) { t.Errorf("%s has lost records: %s", p, loss.Reason) },
 		Cleaner: storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: 10 * time.Millisecond},
 	})
 	if err != nil {
@@ -500,3 +501,12 @@ func checkNoRepairs(t *testing.T, node *peer.Node) {
 		}
 	}
 }
+
+// noEvents fails the test if a log directory reports an event.
+type noEvents struct{ t *testing.T }
+
+func (e noEvents) Failed(id kafka.DirectoryID, err error) {
+	e.t.Errorf("log directory %s failed: %v", id, err)
+}
+func (e noEvents) Reopened(l *storage.Log)         { e.t.Errorf("%s was reopened", l.Partition()) }
+func (e noEvents) Vanished(p kafka.TopicPartition) { e.t.Errorf("%s vanished", p) }
