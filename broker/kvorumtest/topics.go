@@ -1,6 +1,7 @@
 package kvorumtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -61,7 +62,7 @@ func (t *Topic) create(ctx context.Context, admin *kadm.Client) error {
 	for key, value := range t.Configs {
 		configs[key] = &value
 	}
-	resp, err := admin.CreateTopic(ctx, int32(orDefault(t.Partitions)), int16(orDefault(t.Replicas)), configs, t.Name)
+	resp, err := admin.CreateTopic(ctx, int32(cmp.Or(t.Partitions, -1)), int16(cmp.Or(t.Replicas, -1)), configs, t.Name) // -1 selects the broker's default.
 	switch {
 	case err == nil:
 		return nil
@@ -70,12 +71,4 @@ func (t *Topic) create(ctx context.Context, admin *kadm.Client) error {
 	default:
 		return fmt.Errorf("create topic %q: %w", t.Name, err)
 	}
-}
-
-// orDefault converts 0 to -1, which selects the broker's default.
-func orDefault(n int) int {
-	if n == 0 {
-		return -1
-	}
-	return n
 }

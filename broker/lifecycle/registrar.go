@@ -110,12 +110,6 @@ func loadTime(t *atomic.Pointer[time.Time]) time.Time {
 	return time.Time{}
 }
 
-// storeNow stores the current time in t.
-func storeNow(t *atomic.Pointer[time.Time]) {
-	now := time.Now() // includes the monotonic clock reading
-	t.Store(&now)
-}
-
 // Wait blocks until the broker has reached or passed state s. It returns an error if ctx is done or the loop exits first.
 func (r *Registrar) Wait(ctx context.Context, s core.State) error {
 	for {
@@ -154,7 +148,7 @@ func (r *Registrar) Run(ctx context.Context, registration *kmsg.BrokerRegistrati
 			r.logger.Info(out.Note, "state", r.core.State())
 		}
 		r.publish()
-		storeNow(&r.lastStep)
+		r.lastStep.Store(new(time.Now()))
 		if out.Failed != nil {
 			return out.Failed
 		}
@@ -206,7 +200,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 		r.Notify(core.Registered{Err: err})
 		return
 	}
-	storeNow(&r.lastResponse)
+	r.lastResponse.Store(new(time.Now()))
 	resp := body.(*kmsg.BrokerRegistrationResponse)
 	if resp.ErrorCode == 0 {
 		if err := r.memories.registered(req.IncarnationID, kafka.BrokerEpoch(resp.BrokerEpoch)); err != nil {
@@ -238,7 +232,7 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 		r.Notify(core.HeartbeatResult{Err: err})
 		return
 	}
-	storeNow(&r.lastResponse)
+	r.lastResponse.Store(new(time.Now()))
 	resp := body.(*kmsg.BrokerHeartbeatResponse)
 	r.Notify(core.HeartbeatResult{Fenced: resp.IsFenced, ShouldShutDown: resp.ShouldShutdown, Code: errcode.Code(resp.ErrorCode)})
 }

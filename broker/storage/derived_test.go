@@ -38,7 +38,7 @@ func TestIndexOfAnApacheKafka3FollowerIsAdopted(t *testing.T) {
 	where, err := x.Locate(12)
 	x.must(err)
 	x.stop(true)
-	x.remove(sidecar.Manifest.Suffix())
+	x.remove(sidecar.Manifest.With(""))
 	// Offsets 12 to 19 arrived in one append.
 	name, entry := logfile.Name(10, logfile.Index), binary.BigEndian.AppendUint64(nil, 9<<32|uint64(where.Position))
 	x.overwrite(name, string(entry))

@@ -57,7 +57,7 @@ func mustSucceed(t *testing.T, errs ...error) {
 
 func TestRetriesAreRecognizedAfterASnapshotIsLoaded(t *testing.T) {
 	restart := func(t *testing.T, l *Log, o Options, whileStopped func(history string) error) *Log {
-		mustSucceed(t, l.Close(), whileStopped(l.dir.At(logfile.Name(l.LogEnd(), sidecar.ProducerHistory.Suffix()))))
+		mustSucceed(t, l.Close(), whileStopped(l.dir.At(logfile.Name(l.LogEnd(), sidecar.ProducerHistory.With("")))))
 		o.Clean = true
 		return mustOpen(t, o)
 	}
@@ -101,7 +101,7 @@ func TestHistoryFilesAreRemovedWithTheirSnapshots(t *testing.T) {
 	appendPipeline(t, l)
 	mustSucceed(t, l.Roll(testNow), l.TruncateTo(4))
 	check := func(when string) {
-		if names := storagetest.ListAll(t, l.dir.FS, o.Dir); storagetest.CountSuffix(names, sidecar.ProducerHistory.Suffix()) > 0 {
+		if names := storagetest.ListAll(t, l.dir.FS, o.Dir); storagetest.CountSuffix(names, sidecar.ProducerHistory.With("")) > 0 {
 			t.Fatalf("%s: %s", when, strings.Join(names, " "))
 		}
 	}

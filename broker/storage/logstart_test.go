@@ -14,7 +14,7 @@ import (
 )
 
 // asApacheKafka removes the files that Apache Kafka does not write.
-func (x *tiered) asApacheKafka() { x.remove(sidecar.Manifest.Name, sidecar.ProducerHistory.Suffix()) }
+func (x *tiered) asApacheKafka() { x.remove(sidecar.Manifest.Name, sidecar.ProducerHistory.With("")) }
 
 // loseManifest removes a manifest that the journal expects.
 func (x *tiered) loseManifest() {

@@ -64,7 +64,7 @@ func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
 	}{
 		{nil, false},
 		{[]string{sidecar.Manifest.Name}, false},
-		{[]string{sidecar.Manifest.Name, sidecar.ProducerHistory.Suffix()}, false}, // as Apache Kafka leaves the log
+		{[]string{sidecar.Manifest.Name, sidecar.ProducerHistory.With("")}, false}, // as Apache Kafka leaves the log
 		{[]string{sidecar.Manifest.Name, logfile.Snapshot}, true},
 		{nil, true},
 	} {

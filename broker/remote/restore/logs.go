@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,6 @@ import (
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
-	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -278,9 +276,7 @@ func (w *logWriter) appendChunk(l *storage.Log, data []byte, state logcore.Fold)
 // abortTransactions ends the transactions that are open at the end of the log. No coordinator knows them, so they would otherwise block read_committed
 // consumers forever.
 func (w *logWriter) abortTransactions(l *storage.Log) error {
-	producers := l.Producers().All()
-	slices.SortFunc(producers, func(a, b producer.Entry) int { return cmp.Compare(a.ID, b.ID) })
-	for _, e := range producers {
+	for _, e := range l.Producers().All() {
 		if e.TransactionFirst == kafka.NoOffset {
 			continue
 		}

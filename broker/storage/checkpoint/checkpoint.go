@@ -94,9 +94,4 @@ func entries(path string, data []byte, each func(line int, fields []string) erro
 const maxLineBytes = 64 << 10
 
 // header appends the header of a checkpoint file with count entries.
-func header(dst []byte, count int) []byte {
-	dst = strconv.AppendInt(dst, version, 10)
-	dst = append(dst, '\n')
-	dst = strconv.AppendInt(dst, int64(count), 10)
-	return append(dst, '\n')
-}
+func header(dst []byte, count int) []byte { return fmt.Appendf(dst, "%d\n%d\n", version, count) }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sort"
 	"strconv"
 
 	"kvorum/broker/storage/internal/editlog"
@@ -47,21 +48,14 @@ func (e *Epochs) Assign(epoch kafka.LeaderEpoch, start kafka.Offset) bool {
 
 // TruncateEnd removes the epochs that start at or after end, and reports whether there were any.
 func (e *Epochs) TruncateEnd(end kafka.Offset) bool {
-	if end < 0 {
-		return false
-	}
-	n := len(e.starts)
-	for n > 0 && e.starts[n-1].Start >= end {
-		n--
-	}
-	changed := n < len(e.starts)
-	e.starts = e.starts[:n]
-	return changed
+	return end >= 0 && e.keep(sort.Search(len(e.starts), func(i int) bool { return e.starts[i].Start >= end }))
 }
 
 // TruncateAbove removes the epochs that are higher than epoch, and reports whether there were any.
-func (e *Epochs) TruncateAbove(epoch kafka.LeaderEpoch) bool {
-	n := e.above(epoch)
+func (e *Epochs) TruncateAbove(epoch kafka.LeaderEpoch) bool { return e.keep(e.above(epoch)) }
+
+// keep removes all but the first n epochs, and reports whether there were more.
+func (e *Epochs) keep(n int) bool {
 	changed := n < len(e.starts)
 	e.starts = e.starts[:n]
 	return changed
@@ -132,13 +126,7 @@ func (e *Epochs) End(epoch kafka.LeaderEpoch, logEnd kafka.Offset) (kafka.Leader
 
 // above returns the index of the first entry whose epoch is higher than epoch.
 func (e *Epochs) above(epoch kafka.LeaderEpoch) int {
-	i, found := slices.BinarySearchFunc(e.starts, epoch, func(s kafka.EpochStart, to kafka.LeaderEpoch) int {
-		return int(s.Epoch) - int(to)
-	})
-	if found {
-		i++
-	}
-	return i
+	return sort.Search(len(e.starts), func(i int) bool { return e.starts[i].Epoch > epoch })
 }
 
 // ReadEpochs reads leader-epoch-checkpoint in a partition directory. A missing file yields an empty cache. If the file is corrupt, the log can
@@ -193,10 +181,7 @@ func ParseEpochs(path string, data []byte) (*Epochs, error) {
 func (e *Epochs) Append(dst []byte) []byte {
 	dst = header(dst, len(e.starts))
 	for _, s := range e.starts {
-		dst = strconv.AppendInt(dst, int64(s.Epoch), 10)
-		dst = append(dst, ' ')
-		dst = strconv.AppendInt(dst, int64(s.Start), 10)
-		dst = append(dst, '\n')
+		dst = fmt.Appendf(dst, "%d %d\n", s.Epoch, s.Start)
 	}
 	return dst
 }

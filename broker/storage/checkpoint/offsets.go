@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"kvorum/broker/storage/internal/editlog"
 	"kvorum/internal/kafka"
@@ -76,7 +75,7 @@ func ParseOffsets(path string, data []byte) (Offsets, error) {
 // Append appends the content of the checkpoint file to dst, sorted by topic and partition.
 func (o Offsets) Append(dst []byte) []byte {
 	dst = header(dst, len(o))
-	for _, p := range slices.SortedFunc(maps.Keys(o), comparePartitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(o), kafka.TopicPartition.Compare) {
 		dst = append(dst, p.Topic...)
 		dst = append(dst, ' ')
 		dst = strconv.AppendInt(dst, int64(p.Partition), 10)
@@ -85,11 +84,4 @@ func (o Offsets) Append(dst []byte) []byte {
 		dst = append(dst, '\n')
 	}
 	return dst
-}
-
-func comparePartitions(a, b kafka.TopicPartition) int {
-	if c := strings.Compare(a.Topic, b.Topic); c != 0 {
-		return c
-	}
-	return int(a.Partition) - int(b.Partition)
 }

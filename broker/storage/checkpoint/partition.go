@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"kvorum/broker/storage/internal/importer"
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -69,16 +70,7 @@ func readTopicIDFile(fs vfs.FS, dir string) (id kafka.TopicID, ok bool, err erro
 // partition needs no fsync. A process crash may leave the file empty, and a power loss may also leave it missing. ReadTopicID treats both as a
 // missing file, so a log needs SyncTopicID, or a durable copy of the ID elsewhere, before its first append.
 func WriteTopicID(fs vfs.FS, dir string, id kafka.TopicID) error {
-	path := fs.PathJoin(dir, PartitionMetadata)
-	f, err := vfs.Create(fs, path)
-	if err == nil {
-		_, err = f.Write(AppendTopicID(nil, id))
-		err = errors.Join(err, f.Close())
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return nil
+	return logfile.Write(fs, fs.PathJoin(dir, PartitionMetadata), AppendTopicID(nil, id))
 }
 
 // SyncTopicID makes the content of partition.metadata durable. The file's name becomes durable with the next fsync of the partition directory. A

@@ -108,7 +108,7 @@ func TestInheritedTransactionIndexIsAudited(t *testing.T) {
 
 func TestBadSectorInADerivedFile(t *testing.T) {
 	for _, suffix := range []string{
-		sidecar.Manifest.Name, logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, sidecar.ProducerHistory.Suffix(), "checkpoint",
+		sidecar.Manifest.Name, logfile.Index, logfile.TimeIndex, logfile.TxnIndex, logfile.Snapshot, sidecar.ProducerHistory.With(""), "checkpoint",
 	} {
 		x, rewritten := newLedger(t), map[string]bool{}
 		want := x.observe()

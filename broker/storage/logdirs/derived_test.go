@@ -147,7 +147,7 @@ func (x *ledger) persist() {
 }
 
 func versionKey(path string) string {
-	for _, suffix := range []string{logfile.Snapshot, sidecar.ProducerHistory.Suffix()} {
+	for _, suffix := range []string{logfile.Snapshot, sidecar.ProducerHistory.With("")} {
 		if strings.HasSuffix(path, suffix) {
 			return suffix
 		}
@@ -372,7 +372,7 @@ func mustBeReported(path, kind string) bool {
 	if strings.HasSuffix(path, sidecar.Manifest.Name) { // The last edits of a shutdown are hints, so their loss looks like a torn write.
 		return kind != "older" && kind != "late bit"
 	}
-	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, sidecar.ProducerHistory.Suffix())
+	return strings.HasPrefix(path, ledgerDir) && !strings.HasSuffix(path, sidecar.ProducerHistory.With(""))
 }
 
 func TestRemovalOfManyFiles(t *testing.T) {

@@ -1,7 +1,6 @@
 package logdirs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -501,8 +499,6 @@ func inOrder(all []*logEntry, of func(*logEntry) bool) []*logEntry {
 	if of != nil {
 		all = slices.DeleteFunc(all, func(e *logEntry) bool { return !of(e) })
 	}
-	slices.SortFunc(all, func(a, b *logEntry) int {
-		return cmp.Or(strings.Compare(a.partition.Topic, b.partition.Topic), cmp.Compare(a.partition.Partition, b.partition.Partition))
-	})
+	slices.SortFunc(all, func(a, b *logEntry) int { return a.partition.Compare(b.partition) })
 	return all
 }

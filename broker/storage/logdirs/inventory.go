@@ -94,11 +94,7 @@ func (inv *inventory) remove(p kafka.TopicPartition) {
 // retainIDs discards the records that were read, except the records of the named directories.
 func (inv *inventory) retainIDs(names []string) {
 	read := maps.Clone(inv.ids)
-	for _, name := range names {
-		if p, ok := PartitionOf(name); ok {
-			delete(read, p)
-		}
-	}
+	deleteNamed(read, names)
 	inv.dropIDs(slices.Collect(maps.Values(read))...)
 }
 

@@ -31,11 +31,7 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 	for p, hw := range high {
 		dir.absent[p] = tailOf(dir.clean, hw, recovery[p])
 	}
-	for _, name := range names {
-		if p, ok := PartitionOf(name); ok {
-			delete(dir.absent, p)
-		}
-	}
+	deleteNamed(dir.absent, names)
 	for p, tail := range dir.absent {
 		if dir.clean && recovery[p] > 0 { // A lost checkpoint also gives 0.
 			x := dir.journal.Expectation(p.String())
@@ -246,11 +242,7 @@ func (d *Dirs) findVanished() {
 		}
 		dir.listedAt = info.ModTime()
 		absent := dir.inventory.all()
-		for _, name := range names {
-			if p, ok := PartitionOf(name); ok {
-				delete(absent, p)
-			}
-		}
+		deleteNamed(absent, names)
 		for p := range absent {
 			if d.vanished(p) {
 				d.o.Events.Vanished(p)

@@ -64,6 +64,15 @@ func PartitionOf(name string) (p kafka.TopicPartition, ok bool) {
 	return p, kind == current
 }
 
+// deleteNamed removes the partitions whose current directories are among names.
+func deleteNamed[V any](m map[kafka.TopicPartition]V, names []string) {
+	for _, name := range names {
+		if p, ok := PartitionOf(name); ok {
+			delete(m, p)
+		}
+	}
+}
+
 // dirName returns the name of a partition directory of the given kind. id distinguishes it from other directories of the same partition
 // (UnifiedLog.logDirNameWithSuffixCappedLength).
 func dirName(p kafka.TopicPartition, kind dirKind, id kafka.UUID) string {

@@ -124,11 +124,7 @@ func (r *Retained) add(k *retainedEntry) {
 // closeLog closes an open log and records its state in k. It reports whether the log has a directory.
 func (r *Retained) closeLog(l *storage.Log, k *RetainedLog) bool {
 	_ = l.CreateDir() // An empty log may have no directory yet. logFailed handles a failure.
-	for _, p := range l.Producers().All() {
-		if p.TransactionFirst != kafka.NoOffset {
-			k.Transactions++
-		}
-	}
+	k.Transactions += len(l.Producers().Open())
 	k.LogStart, k.LogEnd, k.HighWatermark, k.Size = l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Size()
 	intact, err := l.CloseWithoutSync()
 	if err != nil {

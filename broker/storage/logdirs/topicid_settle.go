@@ -9,6 +9,7 @@ import (
 
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/journal"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -106,8 +107,7 @@ func (inv *inventory) settle(logDir, name string, s *settling) error {
 	case err != nil:
 		return err
 	case !ok:
-		file := fs.PathJoin(path, checkpoint.PartitionMetadata)
-		if _, err := fs.Stat(file); errors.Is(err, iofs.ErrNotExist) {
+		if _, err := fs.Stat(fs.PathJoin(path, checkpoint.PartitionMetadata)); errors.Is(err, iofs.ErrNotExist) {
 			return nil
 		} else if err != nil {
 			return err
@@ -115,12 +115,7 @@ func (inv *inventory) settle(logDir, name string, s *settling) error {
 		if s.changed.Add(1); s.dryRun {
 			return nil
 		}
-		if err := fs.Remove(file); errors.Is(err, iofs.ErrNotExist) {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		return vfs.SyncDir(fs, path)
+		return sidecar.Dir{FS: fs, Path: path}.RemoveDurably(checkpoint.PartitionMetadata)
 	}
 	before := metadataChangedNs(fs, path)
 	if err = checkpoint.CheckTopicID(fs, path, id); errors.Is(err, checkpoint.ErrCorrupt) {

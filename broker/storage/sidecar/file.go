@@ -99,6 +99,3 @@ func (f *File) Matches(name string) bool {
 	_, ok := f.Cut(name)
 	return ok
 }
-
-// Suffix returns the part of the name after the asterisk. f.Name must start with the asterisk.
-func (f *File) Suffix() string { return strings.TrimPrefix(f.Name, "*") }

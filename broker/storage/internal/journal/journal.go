@@ -92,8 +92,9 @@ func (j *Journal) convert(fs vfs.FS, dir string, names []string) error {
 		return err
 	}
 	j.Reset(0, func(string) bool { return false })
-	j.convertValues(fs, dir)
-	j.HasInventory = old.Logs != nil
+	values, complete := importer.ReadValues(fs, dir)
+	j.Import(values)
+	j.ValuesLost, j.HasInventory = !complete, old.Logs != nil
 	for key, value := range old.Checksums {
 		j.Set(key, value)
 	}

@@ -5,10 +5,8 @@ import (
 	"strconv"
 
 	"kvorum/broker/storage/internal/editlog"
-	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/bounded/jsondoc"
-	"kvorum/internal/vfs"
 )
 
 const valueKey = "value/"
@@ -71,13 +69,6 @@ func (j *Journal) Import(values map[sidecar.Key]string) {
 	for key, text := range values {
 		j.Hint(valueKey+string(key), text)
 	}
-}
-
-// convertValues reads the files in which an earlier release has left the values.
-func (j *Journal) convertValues(fs vfs.FS, dir string) {
-	values, complete := importer.ReadValues(fs, dir)
-	j.Import(values)
-	j.ValuesLost = !complete
 }
 
 // checkValues removes the values of a journal that is not intact, because they may be outdated. marked is true if the directory must have a journal.
