@@ -248,7 +248,6 @@ func (s *State) Expire(nowMs int64) int {
 	return before - len(s.producers)
 }
 
-
 // put stores e as the entry of its producer, updates the idle count, and enforces MaxIdle.
 func (s *State) put(e *Entry) {
 	if s.producers == nil {
