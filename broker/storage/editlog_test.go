@@ -126,7 +126,8 @@ func TestEditLogRevealsDamageToItsLastEditsByItself(t *testing.T) {
 
 func TestEditLogOfALaterReleaseIsRefused(t *testing.T) {
 	mem, body := pebblevfs.NewMem(), "1 0 kvorum 2 7"
-	succeed(t, logfile.Write(mem, editsPath, fmt.Appendf(make([]byte, stampBytes), "%08x %s\n", crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli)), body)))
+	sum := crc32.Checksum([]byte(body), crc32.MakeTable(crc32.Castagnoli))
+	succeed(t, logfile.Write(mem, editsPath, fmt.Appendf(make([]byte, stampBytes), "%08x %s\n", sum, body)))
 	if _, _, err := editlog.Read(mem, editsPath, editlog.Position{}, 7); !errors.Is(err, editlog.ErrVersion) {
 		t.Errorf("got %v", err)
 	}

@@ -100,9 +100,12 @@ func parseScrubState(data []byte) (any, bool) {
 		CRC      uint32          `json:"crc"`
 		Replicas json.RawMessage `json:"replicas"`
 	}
+	if jsondoc.Decode(data, &file) != nil || file.Version != 1 || file.CRC != crc32.Checksum(file.Replicas, castagnoli) {
+		return nil, false
+	}
 	var all rows
-	ok := jsondoc.Decode(data, &file) == nil && file.Version == 1 && file.CRC == crc32.Checksum(file.Replicas, castagnoli) && jsondoc.Decode(file.Replicas, &all) == nil
-	return all, ok
+	err := jsondoc.Decode(file.Replicas, &all)
+	return all, err == nil
 }
 
 func parseMetadataMark(data []byte) (any, bool) {

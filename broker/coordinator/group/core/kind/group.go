@@ -63,12 +63,13 @@ type Commit struct {
 
 // Committer is a member of a group type that commits offsets. It embeds Member.
 type Committer interface {
-	epoch() int32
+	CurrentEpoch() int32
 	// IsClassic reports whether the member uses the classic protocol.
 	IsClassic() bool
 }
 
-func (m *Member) epoch() int32 { return m.Epoch }
+// CurrentEpoch returns the member epoch.
+func (m *Member) CurrentEpoch() int32 { return m.Epoch }
 
 // MayCommit implements Group.MayCommit (validateOffsetCommit of ConsumerGroup and StreamsGroup). A member with an older epoch may commit partitions that
 // it has owned since that epoch (KIP-1251). ownedSince returns the epoch at which a member received a partition, or false if it does not own the partition.
@@ -86,7 +87,7 @@ func MayCommit[M Committer](members Tree[M], c *Commit, ownedSince func(M, Parti
 		return errcode.UnknownMemberID
 	case !c.Transactional && c.Version < 9 && !m.IsClassic():
 		return errcode.UnsupportedVersion
-	case c.Epoch == m.epoch(), c.Epoch < m.epoch() && !slices.ContainsFunc(c.Partitions, notOwned):
+	case c.Epoch == m.CurrentEpoch(), c.Epoch < m.CurrentEpoch() && !slices.ContainsFunc(c.Partitions, notOwned):
 		return errcode.None
 	case m.IsClassic(), c.Transactional && c.Version < 6: // TxnOffsetCommit supports STALE_MEMBER_EPOCH from v6
 		return errcode.IllegalGeneration
@@ -102,7 +103,7 @@ func MayFetch[M Committer](members Tree[M], member *string, epoch int32) errcode
 	switch m, known := members.Get(Text(member)); {
 	case !known:
 		return errcode.UnknownMemberID
-	case m.epoch() == epoch:
+	case m.CurrentEpoch() == epoch:
 		return errcode.None
 	case m.IsClassic():
 		return errcode.IllegalGeneration
