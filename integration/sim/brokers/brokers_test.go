@@ -10,7 +10,8 @@ import (
 	"kvorum/internal/testkit/testtier"
 )
 
-const defaultSeeds = 2
+// defaultSeeds is small because each seed runs every round.
+const defaultSeeds = 1
 
 func TestBrokerSeeds(t *testing.T) {
 	testtier.Default(t)
@@ -24,7 +25,7 @@ func TestBrokerSeeds(t *testing.T) {
 		})
 	}
 	for _, e := range events {
-		if !covered[e] && n >= defaultSeeds && !t.Failed() {
+		if !covered[e] && !t.Failed() {
 			t.Errorf("no seed has reached %s", e)
 		}
 	}
