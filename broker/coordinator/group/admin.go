@@ -18,8 +18,7 @@ import (
 // OffsetFetch reads the committed offsets of groups. The handler has already converted the request to the v8 form, and resolved each topic ID to its
 // name. With RequireStable, it waits until all earlier offset commits are committed in the log, and it reports offsets that are pending in open transactions.
 func (g *Groups) OffsetFetch(ctx context.Context, c core.Client, q *kmsg.OffsetFetchRequest) *kmsg.OffsetFetchResponse {
-	a := kmsg.NewPtrOffsetFetchResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.OffsetFetchResponse)
 	for i := range q.Groups {
 		a.Groups = append(a.Groups, g.fetch(ctx, c, &q.Groups[i], q.RequireStable))
 	}
@@ -40,8 +39,7 @@ func (g *Groups) fetch(ctx context.Context, c core.Client, q *kmsg.OffsetFetchRe
 
 // DescribeGroups describes the requested groups. The handler fills in AuthorizedOperations.
 func (g *Groups) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsRequest) *kmsg.DescribeGroupsResponse {
-	a := kmsg.NewPtrDescribeGroupsResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.DescribeGroupsResponse)
 	for _, id := range q.Groups {
 		d, code := g.readGroup(ctx, id, func(s *core.State) kmsg.DescribeGroupsResponseGroup { return s.Describe(q.Version, id) })
 		if code != errcode.None {
@@ -57,8 +55,7 @@ func (g *Groups) DescribeGroups(ctx context.Context, q *kmsg.DescribeGroupsReque
 // COORDINATOR_LOAD_IN_PROGRESS, so that a client cannot mistake a partial list for a complete one. A partition whose leadership was just lost is
 // skipped.
 func (g *Groups) ListGroups(ctx context.Context, q *kmsg.ListGroupsRequest) *kmsg.ListGroupsResponse {
-	a := kmsg.NewPtrListGroupsResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.ListGroupsResponse)
 	a.Groups = []kmsg.ListGroupsResponseGroup{}
 	states, types := core.NewListFilter(q.StatesFilter), core.NewListFilter(q.TypesFilter)
 	for _, p := range g.Led() {
@@ -108,8 +105,7 @@ func zeroCounts(states []string) map[string]int {
 
 // DeleteGroups deletes empty groups and their offsets. A group that is listed twice is deleted once.
 func (g *Groups) DeleteGroups(ctx context.Context, c core.Client, q *kmsg.DeleteGroupsRequest) *kmsg.DeleteGroupsResponse {
-	a := kmsg.NewPtrDeleteGroupsResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.DeleteGroupsResponse)
 	byPartition := map[kafka.PartitionID][]string{}
 	seen := map[string]bool{}
 	for _, id := range q.Groups {

@@ -27,8 +27,7 @@ func (g *Groups) ConsumerGroupHeartbeat(
 
 // ConsumerGroupDescribe describes consumer groups. The handler fills in AuthorizedOperations.
 func (g *Groups) ConsumerGroupDescribe(ctx context.Context, q *kmsg.ConsumerGroupDescribeRequest) *kmsg.ConsumerGroupDescribeResponse {
-	a := kmsg.NewPtrConsumerGroupDescribeResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.ConsumerGroupDescribeResponse)
 	for _, id := range q.Groups {
 		d, code := g.describe(ctx, id, func(s *core.State) kmsg.ConsumerGroupDescribeResponseGroup {
 			return s.DescribeConsumers(g.config.Load(), id)

@@ -64,8 +64,7 @@ func (g *Groups) awaitInitialized(ctx context.Context, id string) bool {
 
 // ShareGroupDescribe describes share groups. The handler fills in AuthorizedOperations.
 func (g *Groups) ShareGroupDescribe(ctx context.Context, q *kmsg.ShareGroupDescribeRequest) *kmsg.ShareGroupDescribeResponse {
-	a := kmsg.NewPtrShareGroupDescribeResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.ShareGroupDescribeResponse)
 	for _, id := range q.GroupIDs {
 		d, code := g.describe(ctx, id, func(s *core.State) kmsg.ShareGroupDescribeResponseGroup { return s.DescribeShare(g.config.Load(), id) })
 		if code != errcode.None {

@@ -21,8 +21,7 @@ func (g *Groups) StreamsGroupHeartbeat(ctx context.Context, c core.Client, q *km
 
 // StreamsGroupDescribe describes streams groups. The handler fills in AuthorizedOperations.
 func (g *Groups) StreamsGroupDescribe(ctx context.Context, q *kmsg.StreamsGroupDescribeRequest) *kmsg.StreamsGroupDescribeResponse {
-	a := kmsg.NewPtrStreamsGroupDescribeResponse()
-	a.Version = q.Version
+	a := q.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
 	for _, id := range q.Groups {
 		d, code := g.describe(ctx, id, func(s *core.State) kmsg.StreamsGroupDescribeResponseGroup {
 			return s.DescribeStreams(id, q.IncludeTopologyDescription)

@@ -129,11 +129,9 @@ func parse(recordType uint16, value []byte) (*partitionState, error) {
 }
 
 func readBatches(r *kbin.Reader) (list []Batch, complete int32, writer Writer) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		b := Batch{kafka.Offset(r.Int64()), kafka.Offset(r.Int64()), r.Int8(), r.Int16()}
-		tagged.Skip(r)
-		list = append(list, b)
-	}
+	list = kind.ReadStructs(r, func(r *kbin.Reader) Batch {
+		return Batch{kafka.Offset(r.Int64()), kafka.Offset(r.Int64()), r.Int8(), r.Int16()}
+	})
 	complete = unset
 	tagged.Read(r, func(tag uint32, v *kbin.Reader) {
 		switch tag {

@@ -83,58 +83,51 @@ func writeOf(p *kmsg.WriteShareGroupStateRequestTopicPartition) Op {
 func Response(r kmsg.Request, qs []Op, results []Result) kmsg.Response {
 	a := r.ResponseKind()
 	for i := range qs {
-		add(a, &qs[i], &results[i])
+		add(a, &qs[i], &results[i], i == 0 || qs[i].Topic != qs[i-1].Topic)
 	}
 	return a
 }
 
-// add adds one result to a response. Operations on the same topic must be consecutive.
-func add(a kmsg.Response, q *Op, result *Result) {
+// add adds one result to a response. first is set if the previous operation was not on the same topic.
+func add(a kmsg.Response, q *Op, result *Result, first bool) {
 	code, message := encodeError(result.Err)
 	switch a := a.(type) {
 	case *kmsg.InitializeShareGroupStateResponse:
-		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
-			a.Topics = append(a.Topics, kmsg.InitializeShareGroupStateResponseTopic{TopicID: q.Topic})
-		}
-		t := &a.Topics[len(a.Topics)-1]
+		t := lastTopic(&a.Topics, first, kmsg.InitializeShareGroupStateResponseTopic{TopicID: q.Topic})
 		t.Partitions = append(t.Partitions, kmsg.InitializeShareGroupStateResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message,
 		})
 	case *kmsg.WriteShareGroupStateResponse:
-		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
-			a.Topics = append(a.Topics, kmsg.WriteShareGroupStateResponseTopic{TopicID: q.Topic})
-		}
-		t := &a.Topics[len(a.Topics)-1]
+		t := lastTopic(&a.Topics, first, kmsg.WriteShareGroupStateResponseTopic{TopicID: q.Topic})
 		t.Partitions = append(t.Partitions, kmsg.WriteShareGroupStateResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message,
 		})
 	case *kmsg.DeleteShareGroupStateResponse:
-		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
-			a.Topics = append(a.Topics, kmsg.DeleteShareGroupStateResponseTopic{TopicID: q.Topic})
-		}
-		t := &a.Topics[len(a.Topics)-1]
+		t := lastTopic(&a.Topics, first, kmsg.DeleteShareGroupStateResponseTopic{TopicID: q.Topic})
 		t.Partitions = append(t.Partitions, kmsg.DeleteShareGroupStateResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message,
 		})
 	case *kmsg.ReadShareGroupStateResponse:
-		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
-			a.Topics = append(a.Topics, kmsg.ReadShareGroupStateResponseTopic{TopicID: q.Topic})
-		}
-		t := &a.Topics[len(a.Topics)-1]
+		t := lastTopic(&a.Topics, first, kmsg.ReadShareGroupStateResponseTopic{TopicID: q.Topic})
 		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: result.StateEpoch, StartOffset: int64(result.Start),
 			StateBatches: stateBatches(result.Batches), UnknownTags: result.Writer.tags(),
 		})
 	case *kmsg.ReadShareGroupStateSummaryResponse:
-		if n := len(a.Topics); n == 0 || a.Topics[n-1].TopicID != q.Topic {
-			a.Topics = append(a.Topics, kmsg.ReadShareGroupStateSummaryResponseTopic{TopicID: q.Topic})
-		}
-		t := &a.Topics[len(a.Topics)-1]
+		t := lastTopic(&a.Topics, first, kmsg.ReadShareGroupStateSummaryResponseTopic{TopicID: q.Topic})
 		t.Partitions = append(t.Partitions, kmsg.ReadShareGroupStateSummaryResponseTopicPartition{
 			Partition: q.Partition, ErrorCode: code, ErrorMessage: message, StateEpoch: result.StateEpoch, LeaderEpoch: result.LeaderEpoch,
 			StartOffset: int64(result.Start), DeliveryCompleteCount: result.Complete,
 		})
 	}
+}
+
+// lastTopic returns the last topic of a response. If start is set, it appends next first.
+func lastTopic[T any](topics *[]T, start bool, next T) *T {
+	if start {
+		*topics = append(*topics, next)
+	}
+	return &(*topics)[len(*topics)-1]
 }
 
 func stateBatches(list []Batch) []kmsg.ReadShareGroupStateResponseTopicPartitionStateBatch {

@@ -25,21 +25,28 @@ func (g *Group) SortLikeJava() {
 // Names returns strings in the iteration order of a Java HashSet.
 func Names(names []string) []string { return javaOrder(names, kafka.HashCode) }
 
+// ComputedNames is like Names for a java.util.HashMap with the given initial capacity that was filled with one computeIfAbsent per element of calls.
+// Apache Kafka's sticky task assignor uses this order to break ties between processes.
+func ComputedNames(calls []string, capacity int) (names []string) {
+	t := newTable[string, struct{}](kafka.HashCode, capacity)
+	for _, name := range calls {
+		t.compute(name, func() struct{} { return struct{}{} })
+	}
+	for _, e := range t.entries() {
+		names = append(names, e.key)
+	}
+	return names
+}
+
 // javaOrder returns keys in the iteration order of java.util.HashMap and HashSet, which is by bucket and then by insertion order. A table starts with 16
 // buckets and doubles whenever it is more than three quarters full. Java converts a bucket with eight or more keys into a tree, which may have a
 // different order. That case is rare and is not modeled.
 func javaOrder[T any](keys []T, hash func(T) int32) []T {
+	const minBuckets = 16
 	buckets := minBuckets
 	for len(keys) > buckets*3/4 {
 		buckets *= 2
 	}
-	return InBuckets(keys, hash, buckets)
-}
-
-const minBuckets = 16
-
-// InBuckets returns keys sorted by their bucket in a Java hash table whose size is a power of two. It preserves the order within each bucket.
-func InBuckets[T any](keys []T, hash func(T) int32, buckets int) []T {
 	bucket := func(key T) int {
 		h := uint32(hash(key))
 		return int((h ^ h>>16) & uint32(buckets-1))

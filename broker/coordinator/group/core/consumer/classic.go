@@ -97,10 +97,7 @@ func (g *Group) validateJoin(t *kind.Turn, q *kmsg.JoinGroupRequest) (old, next 
 
 // supportsProtocols reports whether all classic members support at least one of the protocols in common.
 func (g *Group) supportsProtocols(protocols []kmsg.JoinGroupRequestProtocol) bool {
-	return slices.ContainsFunc(protocols, func(p kmsg.JoinGroupRequestProtocol) bool {
-		n, _ := g.known.Get(p.Name)
-		return n == g.classic
-	})
+	return slices.ContainsFunc(protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return g.known.Find(p.Name) == g.classic })
 }
 
 // memberFromJoin returns a copy of old that is updated from a JoinGroup.
@@ -198,8 +195,7 @@ func (g *Group) classicHeartbeat(t *kind.Turn, q *kmsg.HeartbeatRequest) *kmsg.H
 
 // awaitsRelease reports whether other members still own any of the partitions in the member's target.
 func (g *Group) awaitsRelease(m *Member) bool {
-	target, _ := g.target.Of.Get(m.ID)
-	for _, t := range target {
+	for _, t := range g.target.Of.Find(m.ID) {
 		held := heldOf(m.Assigned, t.ID)
 		if slices.ContainsFunc(t.Partitions, func(n int32) bool { return !has(held.Partitions, n) && g.isOwned(t.ID, n) }) {
 			return true

@@ -85,7 +85,7 @@ func (c *Downgrade) Epoch() int32 { return c.epoch }
 // Each calls f with each member of a group that is being converted to a classic group, and with a function that encodes the member's assignment.
 func (c *Downgrade) Each(topics *kind.Topics, f func(m *Member, assignment func(protocol string) []byte)) {
 	for id, m := range c.members.Scan {
-		target, _ := c.target.Of.Get(id)
+		target := c.target.Of.Find(id)
 		f(m, func(protocol string) []byte {
 			of := *m.Classic
 			if i := slices.IndexFunc(of.Protocols, func(p Protocol) bool { return p.Name == protocol }); i > 0 {

@@ -41,10 +41,7 @@ func (g *Group) Phase() string {
 func (g *Group) Members() int { return g.members.Len() }
 
 // Subscribed implements kind.Group.
-func (g *Group) Subscribed(topic string) bool {
-	_, subscribed := g.topics.Get(topic)
-	return subscribed
-}
+func (g *Group) Subscribed(topic string) bool { return g.topics.Has(topic) }
 
 // UnsubscribedSince implements kind.Group. An unresolved regular expression may match any topic.
 func (g *Group) UnsubscribedSince(topic string) (sinceMs int64, unread bool) {
@@ -73,8 +70,7 @@ func (g *Group) Describe(topics *kind.Topics, assignors []string) kmsg.ConsumerG
 		r := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		r.MemberID, r.InstanceID, r.RackID, r.MemberEpoch, r.ClientID, r.ClientHost = id, m.Instance, m.Rack, m.Epoch, m.ClientID, m.ClientHost
 		r.SubscribedTopics, r.SubscribedTopicRegex = slices.Concat([]string{}, m.Topics), m.Expression
-		target, _ := g.target.Of.Get(id)
-		r.TargetAssignment = described(topics, ordered(target))
+		r.TargetAssignment = described(topics, ordered(g.target.Of.Find(id)))
 		owned := topicsOf(slices.Concat(m.Assigned, m.Revoking)) // the member owns the partitions that it revokes until it acknowledges the revocation
 		r.Assignment = described(topics, merged(owned))
 		if r.MemberType = 1; m.Classic != nil {

@@ -35,7 +35,7 @@ func (g *Group) checkLimits(old, next *Member) error {
 		return errcode.New(errcode.GroupMaxSizeReached, "The subscriptions of the group's members take more than %d bytes.", maxBytes)
 	}
 	e := next.expression()
-	if _, subscribed := g.expressions.Get(e); e == "" || subscribed {
+	if e == "" || g.expressions.Has(e) {
 		return nil
 	}
 	if g.expressions.Len() >= maxExpressions {

@@ -84,27 +84,27 @@ func (g *Group) Copy() kind.Group {
 
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
-	if value == nil {
-		g.foldTombstone(k)
-		return nil
-	}
 	switch k.Type {
 	case typeGroup:
+		if value == nil {
+			*g = *newGroup(g.id) // this tombstone is written last
+			return nil
+		}
 		epoch, hash, err := kind.ReadEpochValue(value)
 		if err != nil {
 			return err
 		}
 		g.epoch, g.hash, g.hasEpoch = epoch, hash, true
 	case typeTopics:
-		g.hasTopics = true
+		g.hasTopics = value != nil
 	case typeMember, typeCurrent:
 		return g.foldMember(k, value)
 	case typeTarget:
 		return g.target.FoldEpoch(value)
 	case typeMemberTarget:
-		return g.target.FoldMember(k.Part, value, kind.ReadTopicsValue)
+		return g.target.FoldMember(k.Part, value, kind.ReadTopics)
 	case typeExpression:
-		e, err := readResolved(value)
+		e, err := kind.ReadValue(value, readResolved)
 		if err != nil {
 			return err
 		}
@@ -113,50 +113,26 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 	return nil
 }
 
-func (g *Group) foldMember(k kind.Key, value []byte) error {
+func (g *Group) foldMember(k kind.Key, value []byte) (err error) {
 	old := g.member(k.Part)
+	if value == nil && (k.Type == typeMember || old == nil) {
+		g.remove(k.Part)
+		return nil
+	}
 	var m *Member
 	if old != nil {
 		m = new(*old)
 	} else {
 		m = newMember(k.Part)
 	}
-	if k.Type == typeCurrent {
-		if err := m.readCurrent(value); err != nil {
-			return err
+	if k.Type == typeMember {
+		if err = m.readMetadata(value); err == nil {
+			g.put(m)
 		}
+	} else if err = m.readCurrent(value); err == nil {
 		g.updateAssignment(old, m)
-		return nil
 	}
-	if err := m.readMetadata(value); err != nil {
-		return err
-	}
-	g.put(m)
-	return nil
-}
-
-// foldTombstone folds a tombstone.
-func (g *Group) foldTombstone(k kind.Key) {
-	switch k.Type {
-	case typeGroup:
-		*g = *newGroup(g.id) // this tombstone is written last
-	case typeTopics:
-		g.hasTopics = false
-	case typeMember:
-		g.remove(k.Part)
-	case typeTarget:
-		g.target.ClearEpoch()
-	case typeMemberTarget:
-		g.target.Of.Delete(k.Part)
-	case typeCurrent:
-		if old := g.member(k.Part); old != nil {
-			m := *old
-			m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, nil, nil
-			g.updateAssignment(old, &m)
-		}
-	case typeExpression:
-		g.resolve(k.Part, nil)
-	}
+	return err
 }
 
 // IsDeleted implements kind.Group.
@@ -173,10 +149,7 @@ func (g *Group) Keys() []kind.Key {
 	})
 }
 
-func (g *Group) member(id string) *Member {
-	m, _ := g.members.Get(id)
-	return m
-}
+func (g *Group) member(id string) *Member { return g.members.Find(id) }
 
 // staticMember returns the member with the given instance ID, or nil.
 func (g *Group) staticMember(instance *string) *Member {
@@ -249,7 +222,7 @@ func (g *Group) setOwnership(m *Member, list []Held, has bool) {
 			if has {
 				before, had := g.owners.Set(key, m.ID)
 				g.contested = g.contested || had && before != m.ID
-			} else if owner, _ := g.owners.Get(key); owner == m.ID {
+			} else if g.owners.Find(key) == m.ID {
 				g.owners.Delete(key)
 			}
 		}
@@ -263,8 +236,7 @@ func ownerKey(id kafka.TopicID, partition int32) string {
 
 // isOwned reports whether any member owns the partition.
 func (g *Group) isOwned(id kafka.TopicID, partition int32) bool {
-	_, ok := g.owners.Get(ownerKey(id, partition))
-	return ok
+	return g.owners.Has(ownerKey(id, partition))
 }
 
 // countSubscribers adjusts the subscription counts of a topic.

@@ -156,7 +156,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.ConsumerGroupHeartbeatRequest) *
 func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m := *old
 	m.ID, m.Epoch, m.Previous = id, 0, 0
-	target, _ := g.target.Of.Get(old.ID)
+	target := g.target.Of.Find(old.ID)
 	t.Delete(old.ID, memberTypes...)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())
 	t.Write(kind.Key{Type: typeMemberTarget, Group: g.id, Part: id}, kind.TopicsValue(target))
@@ -194,13 +194,12 @@ func (g *Group) subscribe(t *kind.Turn, before, next *Member) (changed, bump boo
 		return changed, bump
 	}
 	g.deleteUnusedExpression(t, old)
-	_, resolved := g.resolved.Get(expression)
-	return true, bump || resolved || expression == ""
+	return true, bump || g.resolved.Has(expression) || expression == ""
 }
 
 // deleteUnusedExpression writes the tombstone of a regular expression that has lost its last subscriber.
 func (g *Group) deleteUnusedExpression(t *kind.Turn, e string) {
-	if _, subscribed := g.expressions.Get(e); e != "" && !subscribed {
+	if e != "" && !g.expressions.Has(e) {
 		t.Delete(e, typeExpression)
 	}
 }

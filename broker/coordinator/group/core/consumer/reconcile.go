@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,9 +28,7 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, changed bool, owned []kmsg.Co
 	if !changed && m.reconciled(g.target.Epoch) {
 		return m
 	}
-	s := reconciler{g: g, m: m, owned: owned, topics: t.Topics}
-	s.target, _ = g.target.Of.Get(m.ID)
-	s.target = ordered(s.target)
+	s := reconciler{g: g, m: m, target: ordered(g.target.Of.Find(m.ID)), owned: owned, topics: t.Topics}
 	next := s.next(changed)
 	if next.sameAssignment(m) {
 		return m
@@ -48,13 +47,8 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, changed bool, owned []kmsg.Co
 // waitingMembers returns the number of members that are waiting for the same thing as m: the next target assignment, an expression lookup, or a partition
 // transfer. It returns 0 if m is fully reconciled.
 func (g *Group) waitingMembers(m *Member) int {
-	if e := m.expression(); e != "" {
-		if _, resolved := g.resolved.Get(e); !resolved {
-			return g.members.Len()
-		}
-	}
-	switch {
-	case g.target.Epoch < g.epoch:
+	switch e := m.expression(); {
+	case g.target.Epoch < g.epoch, e != "" && !g.resolved.Has(e):
 		return g.members.Len()
 	case m.State != Stable:
 		return g.unreconciled
@@ -68,15 +62,11 @@ func (s *reconciler) subscribes(id kafka.TopicID) bool {
 	if topic == nil {
 		return false
 	}
-	if _, named := slices.BinarySearch(s.m.Topics, topic.Name); named {
+	if has(s.m.Topics, topic.Name) {
 		return true
 	}
-	e, _ := s.g.resolved.Get(s.m.expression())
-	if e == nil {
-		return false
-	}
-	_, matches := slices.BinarySearch(e.Topics, topic.Name)
-	return matches
+	e := s.g.resolved.Find(s.m.expression())
+	return e != nil && has(e.Topics, topic.Name)
 }
 
 func (s *reconciler) next(changed bool) *Member {
@@ -198,8 +188,8 @@ func (s *reconciler) split() (keeps, revokes []Held) {
 	return keeps, revokes
 }
 
-// has reports whether a sorted list contains a partition.
-func has(partitions []int32, n int32) bool {
-	_, ok := slices.BinarySearch(partitions, n)
+// has reports whether a sorted list contains v.
+func has[T cmp.Ordered](list []T, v T) bool {
+	_, ok := slices.BinarySearch(list, v)
 	return ok
 }

@@ -77,13 +77,13 @@ func readClassic(r *kbin.Reader) *Classic {
 	if r.Int8() <= 0 {
 		return nil
 	}
-	c := &Classic{SessionTimeoutMs: r.Int32()}
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		c.Protocols = append(c.Protocols, Protocol{Name: r.CompactString(), Metadata: slices.Clone(r.CompactBytes())})
-		tagged.Skip(r)
-	}
+	c := &Classic{SessionTimeoutMs: r.Int32(), Protocols: kind.ReadStructs(r, readProtocol)}
 	tagged.Skip(r)
 	return c
+}
+
+func readProtocol(r *kbin.Reader) Protocol {
+	return Protocol{r.CompactString(), slices.Clone(r.CompactBytes())}
 }
 
 // current encodes the value of the member's current assignment record.
@@ -100,8 +100,12 @@ func (m *Member) current() []byte {
 	return append(appendHeld(appendHeld(b, m.Assigned), m.Revoking), 0)
 }
 
-// readCurrent decodes a current assignment value into m.
+// readCurrent decodes a current assignment value or its tombstone into m.
 func (m *Member) readCurrent(b []byte) error {
+	if b == nil {
+		m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, nil, nil
+		return nil
+	}
 	return kind.Decode(b, func(r *kbin.Reader) {
 		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
 		if m.State < Stable || m.State > Unreleased {
@@ -177,10 +181,6 @@ func (e *Resolved) value() []byte {
 	return append(kbin.AppendInt64(kbin.AppendInt64(b, e.Offset), e.AtMs), 0)
 }
 
-func readResolved(b []byte) (e *Resolved, err error) {
-	err = kind.Decode(b, func(r *kbin.Reader) {
-		e = &Resolved{Topics: kind.SortedSet(kind.ReadStrings(r)), Offset: r.Int64(), AtMs: r.Int64()}
-		tagged.Skip(r)
-	})
-	return e, err
+func readResolved(r *kbin.Reader) *Resolved {
+	return &Resolved{Topics: kind.SortedSet(kind.ReadStrings(r)), Offset: r.Int64(), AtMs: r.Int64()}
 }

@@ -81,8 +81,7 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 		if before == nil || !slices.Equal(before.Topics, m.Topics) || !kind.Same(before.Expression, m.Expression) {
 			before, topicIDs = m, g.subscription(topics, m)
 		}
-		target, _ := g.target.Of.Get(id)
-		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: topicIDs, Target: target})
+		group.Members = append(group.Members, assignor.Member{ID: id, Instance: m.Instance, Topics: topicIDs, Target: g.target.Of.Find(id)})
 	}
 	group.SortLikeJava()
 	return group
@@ -90,7 +89,7 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 
 // subscription returns the existing topics that a member subscribes to. An unresolved expression matches no topics.
 func (g *Group) subscription(topics *kind.Topics, m *Member) []kafka.TopicID {
-	if e, _ := g.resolved.Get(m.expression()); e != nil {
+	if e := g.resolved.Find(m.expression()); e != nil {
 		return topics.IDs(kind.SortedSet(slices.Concat(m.Topics, e.Topics)))
 	}
 	return topics.IDs(m.Topics)

@@ -34,9 +34,9 @@ func (m *Member) IndexInstance(static Tree[string], has bool) {
 	if m.Instance == nil {
 		return
 	}
-	if id, _ := static.Get(*m.Instance); has {
+	if has {
 		static.Set(*m.Instance, m.ID)
-	} else if id == m.ID {
+	} else if static.Find(*m.Instance) == m.ID {
 		static.Delete(*m.Instance)
 	}
 }

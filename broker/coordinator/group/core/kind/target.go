@@ -1,5 +1,7 @@
 package kind
 
+import "github.com/twmb/franz-go/pkg/kbin"
+
 // Target is a group's target assignment as recorded in the log.
 type Target[T any] struct {
 	Epoch      int32   // group epoch for which the assignment was computed
@@ -17,27 +19,28 @@ func (t Target[T]) Copied() Target[T] {
 	return t
 }
 
-// FoldEpoch applies the assignment epoch record.
+// FoldEpoch applies the assignment epoch record or its tombstone.
 func (t *Target[T]) FoldEpoch(value []byte) error {
-	epoch, ms, err := ReadEpochValue(value)
-	if err != nil {
-		return err
+	if value == nil {
+		t.Epoch, t.ComputedMs, t.Recorded = -1, 0, false
+		return nil
 	}
-	t.Epoch, t.ComputedMs, t.Recorded = epoch, ms, true
-	return nil
+	epoch, ms, err := ReadEpochValue(value)
+	if err == nil {
+		t.Epoch, t.ComputedMs, t.Recorded = epoch, ms, true
+	}
+	return err
 }
 
-// ClearEpoch applies the tombstone of the assignment epoch record.
-func (t *Target[T]) ClearEpoch() { t.Epoch, t.ComputedMs, t.Recorded = -1, 0, false }
-
-// FoldMember applies one member's target assignment record.
-func (t *Target[T]) FoldMember(id string, value []byte, read func([]byte) (T, error)) error {
-	v, err := read(value)
-	if err != nil {
-		return err
+// FoldMember applies one member's target assignment record or its tombstone. read decodes the fields of the value.
+func (t *Target[T]) FoldMember(id string, value []byte, read func(*kbin.Reader) T) error {
+	v, err := ReadValue(value, read)
+	if value == nil {
+		t.Of.Delete(id)
+	} else if err == nil {
+		t.Of.Set(id, v)
 	}
-	t.Of.Set(id, v)
-	return nil
+	return err
 }
 
 // IsDeleted reports whether all records of the target assignment have been deleted.

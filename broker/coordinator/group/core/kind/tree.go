@@ -12,6 +12,9 @@ import (
 // btree in each of those packages, once per value type.
 type Tree[V any] interface {
 	Get(key string) (V, bool)
+	// Find returns the zero value for an absent key.
+	Find(key string) V
+	Has(key string) bool
 	GetAt(index int) (key string, value V, ok bool)
 	Len() int
 	Keys() []string
@@ -33,6 +36,18 @@ type SortedTree[V any] struct{ btree.Map[string, V] }
 //go:noinline
 func NewTree[V any]() Tree[V] { return new(SortedTree[V]) }
 
+// Find implements Tree.
+func (t *SortedTree[V]) Find(key string) V {
+	v, _ := t.Get(key)
+	return v
+}
+
+// Has implements Tree.
+func (t *SortedTree[V]) Has(key string) bool {
+	_, ok := t.Get(key)
+	return ok
+}
+
 // Copied implements Tree.
 func (t *SortedTree[V]) Copied() Tree[V] { return new(SortedTree[V]).CopyOf(t) }
 
@@ -53,8 +68,7 @@ func HasPrefix[V any](t Tree[V], prefix string) (found bool) {
 
 // Count adjusts the counter for key, and deletes it when it drops to zero.
 func Count(counts Tree[int], key string, by int) {
-	n, _ := counts.Get(key)
-	if n += by; n <= 0 {
+	if n := counts.Find(key) + by; n <= 0 {
 		counts.Delete(key)
 	} else {
 		counts.Set(key, n)

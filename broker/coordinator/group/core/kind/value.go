@@ -25,6 +25,17 @@ func Decode(b []byte, read func(*kbin.Reader)) error {
 	return r.Complete()
 }
 
+// ReadValue decodes a record value that has no known tagged fields. read decodes the other fields. A tombstone yields the zero value.
+func ReadValue[T any](b []byte, read func(*kbin.Reader) T) (v T, err error) {
+	if b != nil {
+		err = Decode(b, func(r *kbin.Reader) {
+			v = read(r)
+			tagged.Skip(r)
+		})
+	}
+	return v, err
+}
+
 // AppendList appends a compact array to dst.
 func AppendList[T any](dst []byte, list []T, appendItem func([]byte, T) []byte) []byte {
 	dst = kbin.AppendCompactArrayLen(dst, len(list))
@@ -40,6 +51,14 @@ func ReadList[T any](r *kbin.Reader, readItem func(*kbin.Reader) T) (list []T) {
 		list = append(list, readItem(r))
 	}
 	return list
+}
+
+// ReadStructs decodes a compact array of structures that have no known tagged fields. read decodes the other fields.
+func ReadStructs[T any](r *kbin.Reader, read func(*kbin.Reader) T) []T {
+	return ReadList(r, func(r *kbin.Reader) T {
+		defer tagged.Skip(r)
+		return read(r)
+	})
 }
 
 // ReadStrings decodes a compact string array.
@@ -117,15 +136,6 @@ func Text(s *string) string {
 // TopicsValue encodes the value of a member's target assignment record.
 func TopicsValue(topics []assignor.Topic) []byte { return append(AppendTopics(NewValue(), topics), 0) }
 
-// ReadTopicsValue decodes a value written by TopicsValue. It preserves the record's order, because Apache Kafka's assignors depend on it.
-func ReadTopicsValue(b []byte) (topics []assignor.Topic, err error) {
-	err = Decode(b, func(r *kbin.Reader) {
-		topics = ReadTopics(r)
-		tagged.Skip(r)
-	})
-	return topics, err
-}
-
 // AppendTopics appends topics and their partitions to dst.
 func AppendTopics(dst []byte, topics []assignor.Topic) []byte {
 	dst = kbin.AppendCompactArrayLen(dst, len(topics))
@@ -135,11 +145,7 @@ func AppendTopics(dst []byte, topics []assignor.Topic) []byte {
 	return dst
 }
 
-// ReadTopics decodes topics written by AppendTopics.
-func ReadTopics(r *kbin.Reader) (topics []assignor.Topic) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		topics = append(topics, assignor.Topic{ID: r.Uuid(), Partitions: ReadNumbers(r)})
-		tagged.Skip(r)
-	}
-	return topics
+// ReadTopics decodes topics written by AppendTopics. It preserves the record's order, because Apache Kafka's assignors depend on it.
+func ReadTopics(r *kbin.Reader) []assignor.Topic {
+	return ReadStructs(r, func(r *kbin.Reader) assignor.Topic { return assignor.Topic{ID: r.Uuid(), Partitions: ReadNumbers(r)} })
 }

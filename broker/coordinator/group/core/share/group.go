@@ -1,6 +1,8 @@
 package share
 
 import (
+	"cmp"
+
 	"kvorum/broker/coordinator/group/core/assignor"
 	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/internal/kafka"
@@ -61,12 +63,12 @@ func (g *Group) Copy() kind.Group {
 
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
-	if value == nil {
-		g.foldTombstone(k)
-		return nil
-	}
 	switch k.Type {
 	case typeGroup:
+		if value == nil {
+			*g = *newGroup(g.id) // this tombstone is written last
+			return nil
+		}
 		epoch, hash, err := readGroup(value)
 		if err != nil {
 			return err
@@ -77,11 +79,11 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 	case typeTarget:
 		return g.target.FoldEpoch(value)
 	case typeMemberTarget:
-		err := g.target.FoldMember(k.Part, value, kind.ReadTopicsValue)
+		err := g.target.FoldMember(k.Part, value, kind.ReadTopics)
 		g.allAssigned = g.allAssigned && err != nil
 		return err
 	case typeProgress:
-		p, err := readProgress(value)
+		p, err := kind.ReadValue(value, readProgress)
 		if err != nil {
 			return err
 		}
@@ -91,10 +93,14 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 }
 
 func (g *Group) foldMember(k kind.Key, value []byte) error {
-	m := newMember(k.Part)
-	if old := g.member(k.Part); old != nil {
-		*m = *old
+	old := g.member(k.Part)
+	if value == nil && (k.Type == typeMember || old == nil) {
+		if _, had := g.members.Delete(k.Part); had {
+			g.countSubscription(old, -1)
+		}
+		return nil
 	}
+	m := new(*cmp.Or(old, newMember(k.Part)))
 	read := m.readMetadata
 	if k.Type == typeCurrent {
 		read = m.readCurrent
@@ -107,31 +113,6 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 	}
 	g.put(m)
 	return nil
-}
-
-// foldTombstone folds a tombstone.
-func (g *Group) foldTombstone(k kind.Key) {
-	switch k.Type {
-	case typeGroup:
-		*g = *newGroup(g.id) // this tombstone is written last
-	case typeMember:
-		if old, had := g.members.Delete(k.Part); had {
-			g.countSubscription(old, -1)
-		}
-	case typeTarget:
-		g.target.ClearEpoch()
-	case typeMemberTarget:
-		g.target.Of.Delete(k.Part)
-		g.allAssigned = false
-	case typeCurrent:
-		if old := g.member(k.Part); old != nil {
-			m := *old
-			m.Epoch, m.Previous, m.Assigned = kind.Leaving, kind.Leaving, nil
-			g.put(&m)
-		}
-	case typeProgress:
-		g.progress, g.known, g.allAssigned = nil, kafka.NoOffset, false
-	}
 }
 
 // IsDeleted implements kind.Group.
@@ -148,10 +129,7 @@ func (g *Group) Keys() []kind.Key {
 	})
 }
 
-func (g *Group) member(id string) *Member {
-	m, _ := g.members.Get(id)
-	return m
-}
+func (g *Group) member(id string) *Member { return g.members.Find(id) }
 
 // put replaces or adds a member.
 func (g *Group) put(m *Member) {
@@ -171,12 +149,6 @@ func (g *Group) countSubscription(m *Member, by int) {
 
 // Members implements kind.Group.
 func (g *Group) Members() int { return g.members.Len() }
-
-// subscribes reports whether any member subscribes to a topic.
-func (g *Group) subscribes(topic string) bool {
-	_, subscribes := g.topics.Get(topic)
-	return subscribes
-}
 
 // Subscribed implements kind.Group. A share group has no offsets that could expire.
 func (g *Group) Subscribed(string) bool { return false }

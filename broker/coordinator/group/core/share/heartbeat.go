@@ -137,7 +137,7 @@ func (g *Group) refresh(t *kind.Turn, bump bool) bool {
 	}
 	hash := t.Topics.Hash(g.topics.Keys())
 	if hash != g.hash && !bump {
-		t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: t.Topics.DescribeChanges(g.checked, g.subscribes)})
+		t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: t.Topics.DescribeChanges(g.checked, g.topics.Has)})
 	}
 	if bump = bump || hash != g.hash; bump {
 		t.Write(kind.Key{Type: typeGroup, Group: g.id}, groupValue(g.epoch+1, hash))

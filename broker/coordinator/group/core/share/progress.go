@@ -7,7 +7,6 @@ import (
 
 	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/tagged"
 )
 
 // Part is a sorted set of partitions of one topic.
@@ -42,23 +41,11 @@ func (p *progress) value() []byte {
 	return append(b, 0)
 }
 
-func readProgress(b []byte) (p *progress, err error) {
-	err = kind.Decode(b, func(r *kbin.Reader) {
-		read := func(partitions bool) (list Parts) {
-			for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-				t := Part{ID: r.Uuid(), Name: r.CompactString()}
-				if partitions {
-					t.Partitions = kind.ReadNumbers(r)
-				}
-				tagged.Skip(r)
-				list = append(list, t)
-			}
-			return Parts{}.with(list...)
-		}
-		p = &progress{read(true), read(true), read(false)}
-		tagged.Skip(r)
-	})
-	return p, err
+func readProgress(r *kbin.Reader) *progress {
+	topic := func(r *kbin.Reader) Part { return Part{ID: r.Uuid(), Name: r.CompactString()} }
+	partitions := func(r *kbin.Reader) Part { return Part{r.Uuid(), r.CompactString(), kind.ReadNumbers(r)} }
+	list := func(read func(*kbin.Reader) Part) Parts { return Parts{}.with(kind.ReadStructs(r, read)...) }
+	return &progress{list(partitions), list(partitions), list(topic)}
 }
 
 // find returns the index of a topic, or the index at which it would be inserted.

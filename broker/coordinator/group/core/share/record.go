@@ -55,8 +55,12 @@ func (m *Member) current() []byte {
 	return append(kind.AppendTopics(kbin.AppendInt8(b, m.State), m.Assigned), 0)
 }
 
-// readCurrent decodes a current assignment value into m.
+// readCurrent decodes a current assignment value or its tombstone into m.
 func (m *Member) readCurrent(b []byte) error {
+	if b == nil {
+		m.Epoch, m.Previous, m.Assigned = kind.Leaving, kind.Leaving, nil
+		return nil
+	}
 	return kind.Decode(b, func(r *kbin.Reader) {
 		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), r.Int8()
 		m.Assigned = ordered(kind.ReadTopics(r))

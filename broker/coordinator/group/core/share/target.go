@@ -51,8 +51,7 @@ func (g *Group) assignable(topics *kind.Topics) *assignor.Group {
 		group.Homogeneous = group.Homogeneous && subscribers == n
 	}
 	for _, m := range g.members.Scan {
-		target, _ := g.target.Of.Get(m.ID)
-		group.Members = append(group.Members, assignor.Member{ID: m.ID, Topics: topics.IDs(m.Topics), Target: slices.Clone(target)})
+		group.Members = append(group.Members, assignor.Member{ID: m.ID, Topics: topics.IDs(m.Topics), Target: slices.Clone(g.target.Of.Find(m.ID))})
 	}
 	group.SortLikeJava()
 	return group
@@ -73,7 +72,7 @@ func (g *Group) hasUnassigned(topics *kind.Topics) bool {
 	assigned = Parts{}.with(assigned...)
 	for _, t := range g.progress.initialized {
 		// The recorded name is outdated if the topic was restored under another name.
-		if meta := topics.Topic(t.ID); meta != nil && g.subscribes(meta.Name) && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
+		if meta := topics.Topic(t.ID); meta != nil && g.topics.Has(meta.Name) && !slices.Equal(t.Partitions, assigned.of(t.ID)) {
 			return true
 		}
 	}
@@ -98,8 +97,7 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, force bool) *Member {
 	}
 	next := *m
 	next.State, next.Assigned = stable, nil
-	target, _ := g.target.Of.Get(m.ID)
-	for _, topic := range ordered(target) {
+	for _, topic := range ordered(g.target.Of.Find(m.ID)) {
 		if meta := t.Topics.Topic(topic.ID); meta != nil && slices.Contains(m.Topics, meta.Name) {
 			next.Assigned = append(next.Assigned, topic)
 		}

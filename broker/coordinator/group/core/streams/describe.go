@@ -87,10 +87,9 @@ func (g *Group) describedMember(m *Member) kmsg.StreamsGroupDescribeResponseGrou
 	for _, tag := range m.Tags {
 		r.ClientTags = append(r.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: tag.Key, Value: tag.Value})
 	}
-	o, _ := g.offsets.Get(m.ID)
+	o := g.offsets.Find(m.ID)
 	r.TaskOffsets, r.TaskEndOffsets = describedOffsets(o.at), describedOffsets(o.end)
-	target, _ := g.target.Of.Get(m.ID)
-	r.Assignment, r.TargetAssignment = describedRoles(m.Assigned), describedRoles(target)
+	r.Assignment, r.TargetAssignment = describedRoles(m.Assigned), describedRoles(g.target.Of.Find(m.ID))
 	return r
 }
 

@@ -1,6 +1,8 @@
 package streams
 
 import (
+	"cmp"
+
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/broker/coordinator/group/core/kind"
@@ -65,12 +67,14 @@ func (g *Group) Copy() kind.Group {
 
 // Fold implements kind.Group.
 func (g *Group) Fold(k kind.Key, value []byte) error {
-	if value == nil {
-		g.foldTombstone(k)
-		return nil
-	}
 	switch k.Type {
 	case typeGroup:
+		if value == nil {
+			t := g.topology // Apache Kafka writes the topology's tombstone after this one
+			*g = *newGroup(g.id)
+			g.setTopology(t)
+			return nil
+		}
 		s, err := readSummary(value)
 		if err != nil {
 			return err
@@ -96,10 +100,12 @@ func (g *Group) Fold(k kind.Key, value []byte) error {
 }
 
 func (g *Group) foldMember(k kind.Key, value []byte) error {
-	m := newMember(k.Part)
-	if old := g.member(k.Part); old != nil {
-		*m = *old
+	old := g.member(k.Part)
+	if value == nil && (k.Type == typeMember || old == nil) {
+		g.remove(k.Part)
+		return nil
 	}
+	m := new(*cmp.Or(old, newMember(k.Part)))
 	read := m.readMetadata
 	if k.Type == typeCurrent {
 		read = m.readCurrent
@@ -109,30 +115,6 @@ func (g *Group) foldMember(k kind.Key, value []byte) error {
 	}
 	g.put(m)
 	return nil
-}
-
-// foldTombstone folds a tombstone.
-func (g *Group) foldTombstone(k kind.Key) {
-	switch k.Type {
-	case typeGroup:
-		t := g.topology // Apache Kafka writes the topology's tombstone after this one
-		*g = *newGroup(g.id)
-		g.setTopology(t)
-	case typeMember:
-		g.remove(k.Part)
-	case typeTarget:
-		g.target.ClearEpoch()
-	case typeMemberTarget:
-		g.target.Of.Delete(k.Part)
-	case typeCurrent:
-		if old := g.member(k.Part); old != nil {
-			m := *old
-			m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, Roles{}, Roles{}
-			g.put(&m)
-		}
-	case typeTopology:
-		g.setTopology(nil)
-	}
 }
 
 // setTopology sets the group's topology, or clears it if t is nil.
@@ -163,10 +145,7 @@ func (g *Group) Keys() []kind.Key {
 	})
 }
 
-func (g *Group) member(id string) *Member {
-	m, _ := g.members.Get(id)
-	return m
-}
+func (g *Group) member(id string) *Member { return g.members.Find(id) }
 
 // staticMember returns the member with the given instance ID, or nil.
 func (g *Group) staticMember(instance *string) *Member {

@@ -1,32 +1,5 @@
 package streams
 
-import (
-	"slices"
-
-	"kvorum/broker/coordinator/group/core/assignor"
-	"kvorum/internal/kafka"
-)
-
-// javaOrderComputed is like assignor.Names for a java.util.HashMap with the given initial capacity that was filled with computeIfAbsent. A new key goes to the
-// front of its bucket, and the map resizes on the next call for any key. Apache Kafka's assignor uses this order to break ties between processes.
-func javaOrderComputed(calls []string, capacity int) []string {
-	var keys []string
-	buckets, known := 1, make(map[string]bool, len(calls))
-	for buckets < capacity {
-		buckets *= 2
-	}
-	for _, key := range calls {
-		if len(keys) > buckets*3/4 {
-			buckets *= 2
-		}
-		if !known[key] {
-			known[key], keys = true, append(keys, key)
-		}
-	}
-	slices.Reverse(keys)
-	return assignor.InBuckets(keys, kafka.HashCode, buckets)
-}
-
 // queue emulates java.util.PriorityQueue with container/heap, including the way that Java breaks ties.
 type queue[T any] struct {
 	items []T

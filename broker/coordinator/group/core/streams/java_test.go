@@ -17,11 +17,11 @@ func TestJavaIterationOrder(t *testing.T) {
 		want []string
 	}{
 		{"put appends to a bucket", assignor.Names([]string{"Aa", "BB"}), []string{"Aa", "BB"}},
-		{"computeIfAbsent prepends to a bucket", javaOrderComputed([]string{"Aa", "BB", "Aa"}, 16), []string{"BB", "Aa"}},
+		{"computeIfAbsent prepends to a bucket", assignor.ComputedNames([]string{"Aa", "BB", "Aa"}, 16), []string{"BB", "Aa"}},
 		{"put fills three quarters of the buckets", assignor.Names(strings.Split("abcdefghijkq", "")), strings.Split("aqbcdefghijk", "")},
 		{"put resizes immediately", assignor.Names(strings.Split("abcdefghijklq", "")), strings.Split("abcdefghijklq", "")},
-		{"computeIfAbsent defers resizing to the next call", javaOrderComputed([]string{"a", "b"}, 2), []string{"b", "a"}},
-		{"computeIfAbsent resizes even for an existing key", javaOrderComputed([]string{"a", "b", "b"}, 2), []string{"a", "b"}},
+		{"computeIfAbsent defers resizing to the next call", assignor.ComputedNames([]string{"a", "b"}, 2), []string{"b", "a"}},
+		{"computeIfAbsent resizes even for an existing key", assignor.ComputedNames([]string{"a", "b", "b"}, 2), []string{"a", "b"}},
 	} {
 		if !slices.Equal(c.got, c.want) {
 			t.Errorf("%s: got %v, want %v", c.what, c.got, c.want)

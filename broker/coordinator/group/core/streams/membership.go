@@ -101,7 +101,7 @@ func updated(t *kind.Turn, old *Member, q *kmsg.StreamsGroupHeartbeatRequest) *M
 func (g *Group) replace(t *kind.Turn, old *Member, id string) *Member {
 	m := *old
 	m.ID, m.Epoch, m.Previous = id, 0, 0
-	target, _ := g.target.Of.Get(old.ID)
+	target := g.target.Of.Find(old.ID)
 	stopTimers(t, old.ID)
 	t.Delete(old.ID, memberTypes...)
 	t.Write(kind.Key{Type: typeMember, Group: g.id, Part: id}, m.metadata())

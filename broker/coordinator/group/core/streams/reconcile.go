@@ -26,8 +26,7 @@ func (g *Group) reconcile(t *kind.Turn, m *Member, owned *Roles) *Member {
 	if m.reconciled(g.target.Epoch) {
 		return m
 	}
-	target, _ := g.target.Of.Get(m.ID)
-	s := reconciler{g: g, m: m, target: target, owned: owned}
+	s := reconciler{g: g, m: m, target: g.target.Of.Find(m.ID), owned: owned}
 	next := s.next()
 	if next.sameAssignment(m) {
 		return m

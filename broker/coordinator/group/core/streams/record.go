@@ -123,8 +123,12 @@ func (m *Member) current() []byte {
 	return append(appendRoles(appendRoles(b, m.Assigned, true), m.Revoking, true), 0)
 }
 
-// readCurrent decodes a current assignment value into m.
+// readCurrent decodes a current assignment value or its tombstone into m.
 func (m *Member) readCurrent(b []byte) error {
+	if b == nil {
+		m.Epoch, m.Previous, m.Assigned, m.Revoking = kind.Leaving, kind.Leaving, Roles{}, Roles{}
+		return nil
+	}
 	return kind.Decode(b, func(r *kbin.Reader) {
 		m.Epoch, m.Previous, m.State = r.Int32(), r.Int32(), State(r.Int8())
 		if m.State < Stable || m.State > Unreleased {
@@ -140,13 +144,7 @@ func rolesValue(tasks Roles) []byte {
 	return append(appendRoles(kind.NewValue(), tasks, false), 0)
 }
 
-func readTargetRoles(b []byte) (tasks Roles, err error) {
-	err = kind.Decode(b, func(r *kbin.Reader) {
-		tasks = readRoles(r, 0)
-		tagged.Skip(r)
-	})
-	return tasks, err
-}
+func readTargetRoles(r *kbin.Reader) Roles { return readRoles(r, 0) }
 
 // appendRoles appends the active, standby and warm-up task lists. If held is set, active tasks are written with their assignment epochs.
 func appendRoles(b []byte, tasks Roles, held bool) []byte {
@@ -206,10 +204,6 @@ func appendPairs(b []byte, pairs []Pair) []byte {
 	return b
 }
 
-func readPairs(r *kbin.Reader) (pairs []Pair) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		pairs = append(pairs, Pair{r.CompactString(), r.CompactString()})
-		tagged.Skip(r)
-	}
-	return pairs
+func readPairs(r *kbin.Reader) []Pair {
+	return kind.ReadStructs(r, func(r *kbin.Reader) Pair { return Pair{r.CompactString(), r.CompactString()} })
 }

@@ -72,7 +72,7 @@ type assignee struct {
 type process struct {
 	assignees   []*assignee
 	tasks       int
-	has         map[Task]struct{}
+	has         map[Task]bool
 	byTaskCount *queue[*assignee] // members ordered by task count; nil if it must be rebuilt
 }
 
@@ -96,9 +96,7 @@ func newQuota(tasks, members int) quota {
 
 func (s *quota) divide() {
 	if s.each = 0; s.members > 0 {
-		if s.each = s.tasks / s.members; s.tasks%s.members > 0 {
-			s.each++
-		}
+		s.each = (s.tasks + s.members - 1) / s.members
 	}
 }
 
@@ -143,8 +141,8 @@ func (s *sticky) groupByProcess(ids []string, byID map[string]*Worker) {
 		names[i] = byID[id].Process
 		members[names[i]] = append(members[names[i]], id)
 	}
-	for _, name := range javaOrderComputed(names, len(ids)) {
-		p := &process{has: map[Task]struct{}{}}
+	for _, name := range assignor.ComputedNames(names, len(ids)) {
+		p := &process{has: map[Task]bool{}}
 		for _, id := range assignor.Names(members[name]) {
 			s.assignees[id] = &assignee{process: p}
 			p.assignees = append(p.assignees, s.assignees[id])
@@ -231,7 +229,7 @@ func (s *sticky) assignStandbys(tasks []Task, standbys int) {
 	}
 	var shortfalls []shortfall
 	for _, t := range tasks {
-		free := func(h *assignee) bool { return !h.process.runs(t) }
+		free := func(h *assignee) bool { return !h.process.has[t] }
 		missing := standbys
 		for ; missing > 0; missing-- {
 			h := s.previousActive[t]
@@ -264,7 +262,7 @@ func (s *sticky) placeStandby(byLoad *queue[*process], t Task) (found bool) {
 	for !found && byLoad.Len() > 0 {
 		p := heap.Pop(byLoad).(*process)
 		seen = append(seen, p)
-		if found = !p.runs(t); found {
+		if found = !p.has[t]; found {
 			s.assignToProcess(p, t, Standby)
 		}
 	}
@@ -272,11 +270,6 @@ func (s *sticky) placeStandby(byLoad *queue[*process], t Task) (found bool) {
 		heap.Push(byLoad, p)
 	}
 	return found
-}
-
-func (p *process) runs(t Task) bool {
-	_, ok := p.has[t]
-	return ok
 }
 
 // byLoad returns a priority queue with the least loaded process first.
@@ -312,7 +305,7 @@ func (s *sticky) assign(h *assignee, t Task, role Role) {
 	p := h.process
 	p.byTaskCount = nil
 	p.tasks++
-	p.has[t] = struct{}{}
+	p.has[t] = true
 	h.tasks++
 	h.assigned[role] = append(h.assigned[role], t)
 	if role == Active {

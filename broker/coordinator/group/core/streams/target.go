@@ -92,8 +92,7 @@ func (g *Group) assign(t *kind.Turn) (why string) {
 func (g *Group) workers() []Worker {
 	workers := make([]Worker, 0, g.members.Len())
 	for _, m := range g.members.Scan {
-		o, _ := g.offsets.Get(m.ID)
-		workers = append(workers, Worker{ID: m.ID, Process: m.Process, Has: m.Assigned, Offsets: o.at})
+		workers = append(workers, Worker{ID: m.ID, Process: m.Process, Has: m.Assigned, Offsets: g.offsets.Find(m.ID).at})
 	}
 	return workers
 }

@@ -34,14 +34,7 @@ const (
 // Roles holds tasks by role. Each list is sorted and has no duplicates.
 type Roles [roles][]Task
 
-func (r Roles) equal(o Roles) bool {
-	for role := range roles {
-		if !slices.Equal(r[role], o[role]) {
-			return false
-		}
-	}
-	return true
-}
+func (r Roles) equal(o Roles) bool { return slices.EqualFunc(r[:], o[:], slices.Equal) }
 
 // empty reports whether r has no tasks.
 func (r Roles) empty() bool { return r.equal(Roles{}) }

@@ -5,7 +5,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/coordinator/group/core/kind"
-	"kvorum/protocol/tagged"
 )
 
 func topologyValue(t *Topology) []byte {
@@ -44,12 +43,12 @@ func appendTopics(b []byte, topics []kmsg.TopicInfo) []byte {
 	return b
 }
 
-func readTopology(b []byte) (t *Topology, err error) {
-	err = kind.Decode(b, func(r *kbin.Reader) {
-		t = &Topology{Epoch: r.Int32(), Subtopologies: kind.ReadList(r, readSubtopology)}
-		tagged.Skip(r)
+// readTopology decodes a topology value. A tombstone yields nil.
+func readTopology(b []byte) (*Topology, error) {
+	t, err := kind.ReadValue(b, func(r *kbin.Reader) *Topology {
+		return &Topology{Epoch: r.Int32(), Subtopologies: kind.ReadStructs(r, readSubtopology)}
 	})
-	if err != nil {
+	if t == nil || err != nil {
 		return nil, err
 	}
 	return t, checkTopology(t)
@@ -57,29 +56,22 @@ func readTopology(b []byte) (t *Topology, err error) {
 
 func readSubtopology(r *kbin.Reader) subtopology {
 	s := subtopology{SubtopologyID: r.CompactString(), SourceTopics: kind.ReadStrings(r), SourceTopicRegex: kind.ReadStrings(r)}
-	s.StateChangelogTopics = readTopics(r)
+	s.StateChangelogTopics = kind.ReadStructs(r, readTopic)
 	s.RepartitionSinkTopics = kind.ReadStrings(r)
-	s.RepartitionSourceTopics = readTopics(r)
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		c := kmsg.NewStreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup()
+	s.RepartitionSourceTopics = kind.ReadStructs(r, readTopic)
+	s.CopartitionGroups = kind.ReadStructs(r, func(r *kbin.Reader) (c kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup) {
 		c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics = readIndexes(r), readIndexes(r), readIndexes(r)
-		tagged.Skip(r)
-		s.CopartitionGroups = append(s.CopartitionGroups, c)
-	}
-	tagged.Skip(r)
+		return c
+	})
 	return s
 }
 
-func readTopics(r *kbin.Reader) (topics []kmsg.TopicInfo) {
-	for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-		t := kmsg.TopicInfo{Topic: r.CompactString(), NumPartitions: r.Int32(), ReplicationFactor: r.Int16()}
-		for _, p := range readPairs(r) {
-			t.Configs = append(t.Configs, kmsg.TopicInfoConfig{Key: p.Key, Value: p.Value})
-		}
-		tagged.Skip(r)
-		topics = append(topics, t)
+func readTopic(r *kbin.Reader) kmsg.TopicInfo {
+	t := kmsg.TopicInfo{Topic: r.CompactString(), NumPartitions: r.Int32(), ReplicationFactor: r.Int16()}
+	for _, p := range readPairs(r) {
+		t.Configs = append(t.Configs, kmsg.TopicInfoConfig{Key: p.Key, Value: p.Value})
 	}
-	return topics
+	return t
 }
 
 func appendStrings(b []byte, list []string) []byte {
