@@ -142,19 +142,17 @@ func sendCalls(ctx context.Context, conn batcher.Link, calls []*call) error {
 		verb  core.OpType
 		group string
 	}
-	type partitionKey struct {
+	type opKey struct {
+		kind
 		topic     kafka.TopicID
 		partition int32
 	}
-	ops, results := map[kind][]core.Op{}, map[kind]map[partitionKey]*core.Result{}
+	ops, results := map[kind][]core.Op{}, map[opKey]*core.Result{}
 	for _, e := range calls {
 		k := kind{e.ops[0].Type, e.ops[0].Group}
-		if results[k] == nil {
-			results[k] = map[partitionKey]*core.Result{}
-		}
 		ops[k] = append(ops[k], e.ops...)
 		for i, q := range e.ops {
-			results[k][partitionKey{q.Topic, q.Partition}] = &e.results[i]
+			results[opKey{k, q.Topic, q.Partition}] = &e.results[i]
 		}
 	}
 	for k, some := range ops {
@@ -163,7 +161,7 @@ func sendCalls(ctx context.Context, conn batcher.Link, calls []*call) error {
 			return err
 		}
 		core.ParseResponse(a, func(topic kafka.TopicID, partition int32, a core.Result) {
-			if to := results[k][partitionKey{topic, partition}]; to != nil {
+			if to := results[opKey{k, topic, partition}]; to != nil {
 				*to = a
 			}
 		})

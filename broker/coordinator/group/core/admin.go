@@ -138,7 +138,7 @@ func (s *State) Describe(version int16, id string) kmsg.DescribeGroupsResponseGr
 // notFound returns the error code and message for the description of a group that does not exist or is not of the expected type.
 func (s *State) notFound(id, expected string) (int16, *string) {
 	err := errcode.New(errcode.GroupIDNotFound, "Group %s is not a %s group.", id, expected)
-	if _, exists := s.groups.Get(id); !exists {
+	if !s.groups.Has(id) {
 		err = errcode.New(errcode.GroupIDNotFound, "Group %s not found.", id)
 	}
 	return int16(err.Code), &err.Message
@@ -174,7 +174,7 @@ func (t *step) deleteGroup(g *group) {
 		t.out.Deletions++
 	}
 	for _, key := range withPrefix(t.open, prefix) {
-		if _, ok := t.open.Get(key); ok { // dropping a partition also drops the pending offsets of other producers
+		if t.open.Has(key) { // dropping a partition also drops the pending offsets of other producers
 			t.dropOffset(key[:len(key)-producerKeySize])
 			t.out.Deletions++
 		}
@@ -227,11 +227,10 @@ func (t *step) deleteOffsets(q *kmsg.OffsetDeleteRequest) *kmsg.OffsetDeleteResp
 			rp := kmsg.NewOffsetDeleteResponseTopicPartition()
 			rp.Partition = p.Partition
 			key := string(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p.Partition)}.key())
-			_, committed := t.offsets.Get(key)
 			switch {
 			case t.subscribed(g, topic.Topic):
 				rp.ErrorCode = int16(errcode.GroupSubscribedToTopic)
-			case committed || t.isPending(key):
+			case t.offsets.Has(key) || t.isPending(key):
 				t.dropOffset(key)
 				t.out.Deletions++
 			}

@@ -28,10 +28,7 @@ func (g *group) supports(protocolType string, protocols []protocol) bool {
 }
 
 // allSupport reports whether every member supports a protocol.
-func (g *group) allSupport(name string) bool {
-	n, _ := g.known.Get(name)
-	return n == g.members.Len()
-}
+func (g *group) allSupport(name string) bool { return g.known.Find(name) == g.members.Len() }
 
 // countProtocols adjusts the number of supporting members of each protocol by the given amount.
 func (g *group) countProtocols(protocols []protocol, by int) {
@@ -97,8 +94,7 @@ func (g *group) computeSubscribedTopics() {
 // to every topic.
 func (g *group) subscribed(topic string) bool {
 	if g.topicsKnown {
-		_, reads := g.topics.Get(topic)
-		return reads
+		return g.topics.Has(topic)
 	}
 	return g.protocolType == consumerType
 }

@@ -57,10 +57,6 @@ func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error
 	reject := func(why string) error {
 		return errcode.New(errcode.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
 	}
-	known := g.member(q.MemberID) != nil
-	if q.InstanceID != nil && !known {
-		_, known = g.static.Get(*q.InstanceID)
-	}
 	switch {
 	case !rules.Upgrade:
 		return reject("online upgrade is disabled")
@@ -68,7 +64,7 @@ func (t *step) mayUpgrade(g *group, q *kmsg.ConsumerGroupHeartbeatRequest) error
 		return reject("the group does not use the consumer embedded protocol")
 	case g.members.Len() > rules.MaxSize:
 		return reject("the group size exceeds the consumer group maximum size")
-	case g.members.Len() == rules.MaxSize && !known:
+	case g.members.Len() == rules.MaxSize && g.member(q.MemberID) == nil && !g.hasInstance(q.InstanceID):
 		return errcode.New(errcode.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", rules.MaxSize)
 	}
 	return nil

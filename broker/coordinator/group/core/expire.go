@@ -13,7 +13,7 @@ func (t *step) expire(e Expire) {
 	ids := t.groups.Keys()
 	first, _ := slices.BinarySearch(ids, e.From)
 	for _, id := range ids[first:] {
-		g, _ := t.groups.Get(id)
+		g := t.groups.Find(id)
 		if t.isModern(id) && !t.isEmptyConvertible(id) && !t.hasClassicOffsets(id) {
 			continue
 		}
@@ -96,10 +96,8 @@ func (t *step) topicsDeleted(e TopicsDeleted) {
 		}
 	}
 	for key, c := range t.pending.Scan {
-		if key = key[producerKeySize:]; gone(parseOffsetKey(key).topic, c) {
-			if _, ok := t.offsets.Get(key); !ok {
-				keys = append(keys, key)
-			}
+		if key = key[producerKeySize:]; gone(parseOffsetKey(key).topic, c) && !t.offsets.Has(key) {
+			keys = append(keys, key)
 		}
 	}
 	for _, key := range keys {

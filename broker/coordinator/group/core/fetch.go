@@ -32,7 +32,7 @@ func (s *State) FetchOffsets(q *kmsg.OffsetFetchRequestGroup, stable bool) kmsg.
 		r.Partitions = make([]kmsg.OffsetFetchResponseGroupTopicPartition, 0, len(topic.Partitions))
 		for _, p := range topic.Partitions {
 			key := string(offsetRef{q.Group, topic.Topic, kafka.PartitionID(p)}.key())
-			c, _ := s.offsets.Get(key)
+			c := s.offsets.Find(key)
 			if c != nil && !c.TopicID.IsZero() && topic.TopicID != [16]byte{} && c.TopicID != topic.TopicID {
 				c = nil // the offset belongs to a deleted topic whose name has been reused
 			}

@@ -102,10 +102,10 @@ func (g *group) copied() *group {
 // all returns the members, sorted by member ID.
 func (g *group) all() []*member { return g.members.Values() }
 
-func (g *group) member(id string) *member {
-	m, _ := g.members.Get(id)
-	return m
-}
+func (g *group) member(id string) *member { return g.members.Find(id) }
+
+// hasInstance reports whether a static member has the instance ID.
+func (g *group) hasInstance(instance *string) bool { return instance != nil && g.static.Has(*instance) }
 
 // add adds a new member. The first member becomes the group leader.
 func (g *group) add(m *member) {

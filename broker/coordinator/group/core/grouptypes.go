@@ -61,18 +61,17 @@ type modernGroup struct {
 type owner struct{ _ byte }
 
 // modern returns the non-classic group with the given ID, or nil.
-func (s *State) modern(id string) *modernGroup {
-	o, _ := s.modernGroups.Get(id)
-	return o
+func (s *State) modern(id string) *modernGroup { return s.modernGroups.Find(id) }
+
+// typed returns the non-classic group with the given ID if it has type G, or else nil.
+func (s *State) typed[G kind.Group](id string) (g G) {
+	if o := s.modern(id); o != nil {
+		g, _ = o.Group.(G)
+	}
+	return g
 }
 
-// consumers returns the consumer group with the given ID, or nil.
-func (s *State) consumers(id string) *modernGroup {
-	if o := s.modern(id); o != nil && o.groupType == consumers {
-		return o
-	}
-	return nil
-}
+func (s *State) consumers(id string) *consumer.Group { return s.typed[*consumer.Group](id) }
 
 // hasClassicOffsets reports whether a non-classic group has offsets like a classic group, which members commit and which expire.
 func (s *State) hasClassicOffsets(id string) bool {
@@ -100,7 +99,7 @@ func (s *State) createModern(id string, p *groupType) *modernGroup {
 // addModern adds a non-classic group to the State, replacing any non-classic group with the same ID.
 func (s *State) addModern(o *modernGroup) {
 	s.modernGroups.Set(o.id, o)
-	if _, ok := s.groups.Get(o.id); !ok {
+	if !s.groups.Has(o.id) {
 		s.groups.Set(o.id, newGroup(o.id, -1))
 	}
 }
@@ -228,8 +227,8 @@ func (t *step) subscribed(g *group, topic string) bool {
 
 // DescribeConsumers describes one consumer group.
 func (s *State) DescribeConsumers(c *Config, id string) kmsg.ConsumerGroupDescribeResponseGroup {
-	if o := s.consumers(id); o != nil {
-		return o.Group.(*consumer.Group).Describe(c.Topics, c.Consumer.Assignors)
+	if g := s.consumers(id); g != nil {
+		return g.Describe(c.Topics, c.Consumer.Assignors)
 	}
 	a := kmsg.NewConsumerGroupDescribeResponseGroup()
 	a.Group = id

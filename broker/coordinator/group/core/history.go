@@ -29,11 +29,10 @@ func (t *step) addCause(id string, c rebalancelog.Cause) {
 // recordRebalance completes a history entry with the causes recorded so far. It is called when the members have new assignments or are about to fetch
 // them.
 func (t *step) recordRebalance(id string, epoch int32, members int) {
-	if p, _ := t.histories.Get(id); !p.Pending() {
+	if !t.histories.Find(id).Pending() {
 		t.addCause(id, rebalancelog.Cause{Why: rebalancelog.Coordinator, Detail: "resumed a pending rebalance"})
 	}
-	p, _ := t.histories.Get(id)
-	p, done := p.Done(t.env.WallMs, epoch, members)
+	p, done := t.histories.Find(id).Done(t.env.WallMs, epoch, members)
 	t.histories.Set(id, p)
 	t.out.Tasks = append(t.out.Tasks, Rebalanced{id, done})
 }
@@ -52,7 +51,7 @@ func (t *step) evictHistory() {
 // pruneHistories removes the histories of deleted groups.
 func (t *step) pruneHistories() {
 	for _, id := range t.histories.Keys() {
-		if _, ok := t.groups.Get(id); !ok {
+		if !t.groups.Has(id) {
 			t.histories.Delete(id)
 		}
 	}
@@ -60,7 +59,7 @@ func (t *step) pruneHistories() {
 
 // Rebalances returns the most recent rebalances of a group, oldest first.
 func (s *State) Rebalances(id string) []rebalancelog.Rebalance {
-	p, _ := s.histories.Get(id)
+	p := s.histories.Find(id)
 	if p == nil {
 		return nil
 	}

@@ -52,10 +52,7 @@ func (t *step) joinGroup(r Request, q *kmsg.JoinGroupRequest) {
 	for _, p := range q.Protocols[:min(len(q.Protocols), maxProtocols)] {
 		j.protocols = append(j.protocols, protocol{p.Name, bytes.Clone(p.Metadata)})
 	}
-	_, exists := t.groups.Get(q.Group)
-	if t.isEmptyConvertible(q.Group) {
-		exists = false
-	}
+	exists := t.groups.Has(q.Group) && !t.isEmptyConvertible(q.Group)
 	switch {
 	case q.Group == "":
 		t.rejectJoin(token, q.MemberID, errcode.InvalidGroupID)
@@ -133,8 +130,7 @@ func (t *step) joinExisting(g *group, j *joinAttempt) {
 func (t *step) accepts(g *group, j *joinAttempt) bool {
 	m := g.member(j.req.MemberID)
 	if m == nil && j.req.InstanceID != nil { // a restarted static member replaces its previous instance
-		id, _ := g.static.Get(*j.req.InstanceID)
-		m = g.member(id)
+		m = g.member(g.static.Find(*j.req.InstanceID))
 	}
 	switch g.phase {
 	case PreparingRebalance:
@@ -146,10 +142,7 @@ func (t *step) accepts(g *group, j *joinAttempt) bool {
 	}
 }
 
-func (g *group) isPendingMember(id string) bool {
-	_, ok := g.pendingMembers.Get(id)
-	return ok
-}
+func (g *group) isPendingMember(id string) bool { return g.pendingMembers.Has(id) }
 
 // joinNew handles a JoinGroup without a member ID.
 func (t *step) joinNew(g *group, j *joinAttempt) {

@@ -8,32 +8,17 @@ import (
 	"kvorum/protocol/rebalancelog"
 )
 
-// leaveGroup removes members. In v3 and later, a request can name several members, and an admin client can identify them by instance ID alone. In
-// earlier versions, the sender is the member that leaves, and its error is the top-level error.
+// leaveGroup removes members.
 func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
-	a := kmsg.NewPtrLeaveGroupResponse()
 	if q.Group == "" {
-		a.ErrorCode = int16(errcode.InvalidGroupID)
-		return a
-	}
-	leaving := q.Members
-	if q.Version < 3 {
-		leaving = []kmsg.LeaveGroupRequestMember{{MemberID: q.MemberID}}
+		return &kmsg.LeaveGroupResponse{ErrorCode: int16(errcode.InvalidGroupID)}
 	}
 	g, left := t.edit(q.Group), false
-	for _, l := range leaving {
-		code := errcode.UnknownMemberID
-		if g != nil {
-			code = t.leave(g, l)
-		}
+	a := kind.LeaveGroup(q, func(l kmsg.LeaveGroupRequestMember) errcode.Code {
+		code := t.leave(g, l)
 		left = left || code == errcode.None
-		r := kmsg.NewLeaveGroupResponseMember()
-		r.MemberID, r.InstanceID, r.ErrorCode = l.MemberID, l.InstanceID, int16(code)
-		a.Members = append(a.Members, r)
-	}
-	if q.Version < 3 {
-		a.ErrorCode, a.Members = a.Members[0].ErrorCode, nil
-	}
+		return code
+	})
 	if left && g.phase != Empty {
 		t.rebalanceOrComplete(g)
 	}
@@ -43,14 +28,10 @@ func (t *step) leaveGroup(q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 func (t *step) leave(g *group, l kmsg.LeaveGroupRequestMember) errcode.Code {
 	id := l.MemberID
 	switch {
+	case g == nil, id == "" && !g.hasInstance(l.InstanceID):
+		return errcode.UnknownMemberID
 	case id == "":
-		if l.InstanceID == nil {
-			return errcode.UnknownMemberID
-		}
-		var ok bool
-		if id, ok = g.static.Get(*l.InstanceID); !ok {
-			return errcode.UnknownMemberID
-		}
+		id = g.static.Find(*l.InstanceID)
 	case g.isPendingMember(id):
 		g.remove(id)
 		t.stopTimer(SessionTimer, g, id)

@@ -67,7 +67,7 @@ func (t *step) evidenceFor(ref offsetRef, key string, c *Committed, sender *comm
 	if c.ExpireMs != -1 || c.Offset <= 0 { // The only record version with an expiry time has no tagged fields.
 		return Evidence{}
 	}
-	old, _ := t.offsets.Get(key)
+	old := t.offsets.Find(key)
 	old = t.env.Config.LostTails.apply(key, old)
 	inherits := old != nil && old.Evidence.exists() && old.TopicID == c.TopicID && c.LeaderEpoch <= old.Evidence.Epoch
 	reported, atRisk := sender.highWatermarks[kafka.TopicPartition{Topic: ref.topic, Partition: ref.partition}]
@@ -136,7 +136,7 @@ func (s *State) OffsetFetch(q *kmsg.OffsetFetchRequest, tails LostTails) kmsg.Re
 				}
 				tp := kafka.TopicPartition{Topic: topic.Topic, Partition: kafka.PartitionID(p.Partition)}
 				key := string(offsetRef{group.Group, tp.Topic, tp.Partition}.key())
-				c, _ := s.offsets.Get(key)
+				c := s.offsets.Find(key)
 				if c = tails.apply(key, c); c != nil && c.Evidence.exists() && c.Offset == kafka.Offset(p.Offset) {
 					unchecked = append(unchecked, Unchecked{tp, c, p})
 				}
@@ -220,8 +220,7 @@ func (t *step) storeLostTails() {
 	})
 	t.out.Splittable = true
 	for _, key := range keys {
-		old, _ := t.offsets.Get(key)
-		t.replaceOffset([]byte(key), *tails.apply(key, old))
+		t.replaceOffset([]byte(key), *tails.apply(key, t.offsets.Find(key)))
 	}
 	if waits {
 		t.out.Timers = append(t.out.Timers, t.env.lostTailsAfter(lostTailsRetryMs))
@@ -244,7 +243,7 @@ func (t *step) lowerOffsets(lowerings LowerOffsets) {
 	t.out.Splittable = true
 	for _, l := range lowerings {
 		key := offsetRef{l.Group, l.Topic, l.Partition}.key()
-		old, _ := t.offsets.Get(string(key))
+		old := t.offsets.Find(string(key))
 		if old == nil || old.At != l.From.At || t.isPending(string(key)) {
 			continue
 		}

@@ -367,7 +367,7 @@ func (c *mixedGroup) settle() {
 	members := "the group is a classic group"
 	if o := c.state.consumers("g"); o != nil {
 		members = ""
-		for _, m := range o.Group.(*consumer.Group).Describe(c.config.Topics, consumer.Defaults.Assignors).Members {
+		for _, m := range o.Describe(c.config.Topics, consumer.Defaults.Assignors).Members {
 			members += fmt.Sprintf("%s at epoch %d has assignment %v and target %v\n", m.MemberID, m.MemberEpoch, m.Assignment.TopicPartitions,
 				m.TargetAssignment.TopicPartitions)
 		}

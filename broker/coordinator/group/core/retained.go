@@ -105,9 +105,9 @@ func (t *step) topicsRestored(topics map[kafka.TopicID]string) {
 		if !restored {
 			continue
 		}
-		k, _ := t.retained.Get(key)
+		k := t.retained.Find(key)
 		ref := offsetRef{r.group, name, r.partition}
-		if c, _ := t.offsets.Get(string(ref.key())); c == nil || c.TopicID != r.topic {
+		if c := t.offsets.Find(string(ref.key())); c == nil || c.TopicID != r.topic {
 			recommitted := k.Committed
 			if recommitted.At = t.end; recommitted.ExpireMs != -1 {
 				recommitted.TopicID = kafka.TopicID{} // the only record version with an expiry time has no topic ID
@@ -156,7 +156,7 @@ func (s *State) fetchRetained(group string, stable bool) []kmsg.OffsetFetchRespo
 		if n := len(topics); n == 0 || topics[n-1].TopicID != ref.topic {
 			topics = append(topics, kmsg.OffsetFetchResponseGroupTopic{TopicID: ref.topic})
 		}
-		k, _ := s.retained.Get(key)
+		k := s.retained.Find(key)
 		r := &topics[len(topics)-1]
 		r.Partitions = append(r.Partitions, s.partitionResponse(int32(ref.partition), key, &k.Committed, stable))
 	}

@@ -13,13 +13,7 @@ var shareGroups = &groupType{
 	rebalances: func(d *Counters) *int { return &d.ShareRebalances },
 }
 
-// shareGroup returns the share group with the given ID, or nil.
-func (s *State) shareGroup(id string) *share.Group {
-	if o := s.modern(id); o != nil && o.groupType == shareGroups {
-		return o.Group.(*share.Group)
-	}
-	return nil
-}
+func (s *State) shareGroup(id string) *share.Group { return s.typed[*share.Group](id) }
 
 // routeShare routes a request to its share group. It creates the group if a new member joins or an admin client sets the start offsets
 // (GroupMetadataManager.getOrMaybeCreateShareGroup).
@@ -35,10 +29,9 @@ func (t *step) routeShare(r Request) {
 	case *kmsg.DeleteShareGroupOffsetsRequest:
 		id, creates, rejected = q.GroupID, false, share.DeleteErrorResponse
 	}
-	_, exists := t.groups.Get(id)
 	switch {
 	case t.shareGroup(id) != nil:
-	case exists:
+	case t.groups.Has(id):
 		t.respond(r.Token, rejected(errcode.New(errcode.GroupIDNotFound, "Group %s is not a share group.", id)))
 		return
 	case !creates:

@@ -126,7 +126,7 @@ func (s *State) loadOffset(at kafka.Offset, producer kafka.ProducerID, key, valu
 // storeOffset stores a committed offset. A transactional offset stays pending until its transaction ends. A commit for an unknown group creates a
 // group that only stores offsets.
 func (s *State) storeOffset(ref offsetRef, key string, producer kafka.ProducerID, c *Committed) {
-	if _, ok := s.groups.Get(ref.group); !ok {
+	if !s.groups.Has(ref.group) {
 		s.groups.Set(ref.group, newGroup(ref.group, -1))
 	}
 	if producer < 0 {

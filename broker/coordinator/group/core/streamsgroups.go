@@ -13,18 +13,10 @@ var streamsGroups = &groupType{
 	rebalances: func(d *Counters) *int { return &d.StreamsRebalances },
 }
 
-// streamsGroup returns the streams group with the given ID, or nil.
-func (s *State) streamsGroup(id string) *modernGroup {
-	if o := s.modern(id); o != nil && o.groupType == streamsGroups {
-		return o
-	}
-	return nil
-}
-
 // streamsHeartbeat routes a StreamsGroupHeartbeat to its group. If necessary, it creates the group or converts an empty classic group
 // (GroupMetadataManager.getOrCreateStreamsGroup).
 func (t *step) streamsHeartbeat(r Request, q *kmsg.StreamsGroupHeartbeatRequest) {
-	if t.streamsGroup(q.Group) == nil {
+	if t.typed[*streams.Group](q.Group) == nil {
 		if err := t.validateNewStreamsGroup(r, q); err != nil {
 			t.respond(r.Token, streams.ErrorResponse(err))
 			return
@@ -56,8 +48,8 @@ func (t *step) validateNewStreamsGroup(r Request, q *kmsg.StreamsGroupHeartbeatR
 
 // DescribeStreams describes one streams group. If description is set, the client has also requested the topology description.
 func (s *State) DescribeStreams(id string, description bool) kmsg.StreamsGroupDescribeResponseGroup {
-	if o := s.streamsGroup(id); o != nil {
-		return o.Group.(*streams.Group).Describe(description)
+	if g := s.typed[*streams.Group](id); g != nil {
+		return g.Describe(description)
 	}
 	a := kmsg.NewStreamsGroupDescribeResponseGroup()
 	a.Group = id

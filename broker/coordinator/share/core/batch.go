@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"kvorum/broker/coordinator/group/core/kind"
 	"kvorum/internal/kafka"
 )
 
@@ -25,20 +26,6 @@ func (b Batch) supersedes(o Batch) bool {
 	return cmp.Or(cmp.Compare(b.Deliveries, o.Deliveries), cmp.Compare(b.State, o.State)) > 0
 }
 
-// batchHeap is a heap of the batches that cover an offset, with the latest stage on top.
-type batchHeap []Batch
-
-func (l batchHeap) Len() int           { return len(l) }
-func (l batchHeap) Less(i, j int) bool { return l[i].supersedes(l[j]) }
-func (l batchHeap) Swap(i, j int)      { l[i], l[j] = l[j], l[i] }
-func (l *batchHeap) Push(b any)        { *l = append(*l, b.(Batch)) }
-func (l *batchHeap) Pop() any {
-	last := len(*l) - 1
-	b := (*l)[last]
-	*l = (*l)[:last]
-	return b
-}
-
 // merge combines stored batches with new ones and drops the offsets before start. The result is sorted by offset and has no overlaps, and adjacent
 // batches with the same state and delivery count are joined (PersisterStateBatchCombiner).
 func merge(stored, updates []Batch, start kafka.Offset) []Batch {
@@ -52,17 +39,17 @@ func merge(stored, updates []Batch, start kafka.Offset) []Batch {
 	}
 	slices.SortStableFunc(rest, func(a, b Batch) int { return cmp.Compare(a.First, b.First) })
 	var merged []Batch
-	var open batchHeap
+	open := kind.Queue[Batch]{Before: Batch.supersedes} // the batches that cover an offset, with the latest stage on top
 	at := kafka.Offset(0)
-	for len(rest) > 0 || len(open) > 0 {
-		if len(open) == 0 {
+	for len(rest) > 0 || open.Len() > 0 {
+		if open.Len() == 0 {
 			at = rest[0].First
 		}
 		for len(rest) > 0 && rest[0].First <= at {
 			heap.Push(&open, rest[0])
 			rest = rest[1:]
 		}
-		top := open[0]
+		top := open.Items[0]
 		if top.Last < at {
 			heap.Pop(&open)
 			continue

@@ -47,7 +47,7 @@ type Result struct {
 type Ops []Op
 
 func (t *step) execute(q *Op) Result {
-	d, _ := t.parts.Get(q.key())
+	d := t.parts.Find(q.key())
 	if d == nil && t.lossy && (q.Type == Read || q.Type == Write) {
 		d = &partitionState{maxLeaderEpoch: unset, updates: t.world.Updates} // the leader's request shows that state existed, so redeliver everything
 	}

@@ -83,7 +83,7 @@ func (s *state) Load(at kafka.Offset, _ kafka.ProducerID, key, value []byte) err
 // fold applies a decoded record to the state.
 func (s *state) fold(at kafka.Offset, recordType uint16, part string, rec *partitionState) {
 	d := *rec
-	old, _ := s.parts.Get(part)
+	old := s.parts.Find(part)
 	d.batches, d.at, d.updates = merge(nil, rec.batches, rec.start), at, 0
 	d.maxLeaderEpoch, d.maxStateEpoch = rec.leaderEpoch, rec.stateEpoch
 	switch {

@@ -129,7 +129,7 @@ func (t *step) snapshotCold() {
 	}
 	for _, part := range t.parts.Keys() {
 		// A timestamp from a fast clock would stop pruning until that time. The new snapshot replaces the timestamp.
-		if d, _ := t.parts.Get(part); d.writtenMs > t.env.WallMs || t.env.WallMs-d.writtenMs >= t.world.ColdMs {
+		if d := t.parts.Find(part); d.writtenMs > t.env.WallMs || t.env.WallMs-d.writtenMs >= t.world.ColdMs {
 			snap := *d
 			snap.snapshotEpoch, snap.writtenMs = d.snapshotEpoch+1, t.env.WallMs
 			t.write(typeSnapshot, part, &snap)

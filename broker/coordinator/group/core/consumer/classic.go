@@ -207,32 +207,22 @@ func (g *Group) awaitsRelease(m *Member) bool {
 // leaveClassic handles LeaveGroup. It removes members of either protocol, which an admin client identifies by instance ID. Before v3, a member can
 // only remove itself.
 func (g *Group) leaveClassic(t *kind.Turn, q *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
-	a := kmsg.NewPtrLeaveGroupResponse()
-	named := q.Members
-	if q.Version < 3 {
-		named = []kmsg.LeaveGroupRequestMember{{MemberID: q.MemberID}}
-	}
 	var leave []*Member
-	for _, l := range named {
-		m, code := g.member(l.MemberID), errcode.None
+	a := kind.LeaveGroup(q, func(l kmsg.LeaveGroupRequestMember) errcode.Code {
+		m := g.member(l.MemberID)
 		if l.InstanceID != nil {
 			m = g.staticMember(l.InstanceID)
 		}
 		switch {
 		case m == nil:
-			code = errcode.UnknownMemberID
+			return errcode.UnknownMemberID
 		case l.InstanceID != nil && l.MemberID != "" && l.MemberID != m.ID:
-			code = errcode.FencedInstanceID
+			return errcode.FencedInstanceID
 		case !slices.Contains(leave, m):
 			leave = append(leave, m)
 		}
-		r := kmsg.NewLeaveGroupResponseMember()
-		r.MemberID, r.InstanceID, r.ErrorCode = l.MemberID, l.InstanceID, int16(code)
-		a.Members = append(a.Members, r)
-	}
-	if q.Version < 3 {
-		a.ErrorCode, a.Members = a.Members[0].ErrorCode, nil
-	}
+		return errcode.None
+	})
 	g.fenceMembers(t, rebalancelog.Left, "", leave...)
 	return a
 }

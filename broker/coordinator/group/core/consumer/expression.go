@@ -142,7 +142,7 @@ func (g *Group) HandleEvent(t *kind.Turn, e any) {
 		if !included {
 			continue
 		}
-		old, _ := g.resolved.Get(expression)
+		old := g.resolved.Find(expression)
 		if old == nil && len(topics) > 0 || old != nil && !slices.Equal(old.Topics, topics) {
 			t.AddCause(rebalancelog.Cause{Why: rebalancelog.Topics, Detail: fmt.Sprintf("%.100s now matches %d topics", expression, len(topics))})
 			bump = true

@@ -241,7 +241,7 @@ func (g *Group) isOwned(id kafka.TopicID, partition int32) bool {
 
 // countSubscribers adjusts the subscription counts of a topic.
 func (g *Group) countSubscribers(topic string, byName, byExpression int) {
-	r, _ := g.topics.Get(topic)
+	r := g.topics.Find(topic)
 	r.byName, r.byExpression = r.byName+byName, r.byExpression+byExpression
 	if r.byName <= 0 && r.byExpression <= 0 {
 		g.topics.Delete(topic)

@@ -1,6 +1,8 @@
 package kind
 
 import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/rebalancelog"
 )
@@ -79,4 +81,18 @@ func (m *Member) Fenced(groupType string, epoch int32) error {
 	}
 	return errcode.New(errcode.FencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). "+
 		"The member must abandon all its partitions and rejoin.", groupType, relation, epoch, m.Epoch)
+}
+
+// LeaveGroup calls leave for each member that a request names, and returns the response. In v3 and later, a request can name several members, and an
+// admin client can identify them by instance ID alone. In earlier versions, the sender is the member that leaves, and its error is the top-level error.
+func LeaveGroup(q *kmsg.LeaveGroupRequest, leave func(kmsg.LeaveGroupRequestMember) errcode.Code) *kmsg.LeaveGroupResponse {
+	a := kmsg.NewPtrLeaveGroupResponse()
+	if q.Version < 3 {
+		a.ErrorCode = int16(leave(kmsg.LeaveGroupRequestMember{MemberID: q.MemberID}))
+		return a
+	}
+	for _, l := range q.Members {
+		a.Members = append(a.Members, kmsg.LeaveGroupResponseMember{MemberID: l.MemberID, InstanceID: l.InstanceID, ErrorCode: int16(leave(l))})
+	}
+	return a
 }

@@ -158,7 +158,7 @@ func (b *heartbeatStep) checkReportedTasks() (err error) {
 			}
 		}
 	}
-	b.reported, _ = b.offsets.Get(b.q.MemberID)
+	b.reported = b.offsets.Find(b.q.MemberID)
 	if b.q.TaskOffsets != nil {
 		b.reported.at, err = offsetsOf(b.q.TaskOffsets)
 	}

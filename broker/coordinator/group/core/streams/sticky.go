@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"kvorum/broker/coordinator/group/core/assignor"
+	"kvorum/broker/coordinator/group/core/kind"
 )
 
 // Worker is a member as input for the assignor.
@@ -73,7 +74,7 @@ type process struct {
 	assignees   []*assignee
 	tasks       int
 	has         map[Task]bool
-	byTaskCount *queue[*assignee] // members ordered by task count; nil if it must be rebuilt
+	byTaskCount *kind.Queue[*assignee] // members ordered by task count; nil if it must be rebuilt
 }
 
 func (p *process) load() float64 { return float64(p.tasks) / float64(len(p.assignees)) }
@@ -257,7 +258,7 @@ func (s *sticky) assignStandbys(tasks []Task, standbys int) {
 }
 
 // placeStandby assigns a standby to the least loaded process that does not have the task yet.
-func (s *sticky) placeStandby(byLoad *queue[*process], t Task) (found bool) {
+func (s *sticky) placeStandby(byLoad *kind.Queue[*process], t Task) (found bool) {
 	var seen []*process
 	for !found && byLoad.Len() > 0 {
 		p := heap.Pop(byLoad).(*process)
@@ -273,8 +274,8 @@ func (s *sticky) placeStandby(byLoad *queue[*process], t Task) (found bool) {
 }
 
 // byLoad returns a priority queue with the least loaded process first.
-func (s *sticky) byLoad() *queue[*process] {
-	q := &queue[*process]{load: (*process).load}
+func (s *sticky) byLoad() *kind.Queue[*process] {
+	q := &kind.Queue[*process]{Before: func(a, b *process) bool { return a.load() < b.load() }}
 	for _, p := range s.processes {
 		heap.Push(q, p)
 	}
@@ -289,7 +290,7 @@ func (s *sticky) assignToProcess(p *process, t Task, role Role) {
 	}
 	byTaskCount := p.byTaskCount
 	if byTaskCount == nil {
-		byTaskCount = &queue[*assignee]{load: func(h *assignee) float64 { return float64(h.tasks) }}
+		byTaskCount = &kind.Queue[*assignee]{Before: func(a, b *assignee) bool { return a.tasks < b.tasks }}
 		for _, h := range p.assignees {
 			heap.Push(byTaskCount, h)
 		}
