@@ -27,21 +27,16 @@ func (h *Handlers) alterReplicaLogDirs(_ context.Context, c *call, req *kmsg.Alt
 			}
 		}
 	}
-	at := map[string]int{}
+	topics := positions[string]{}
 	for _, p := range order {
-		i, ok := at[p.Topic]
-		if !ok {
-			i = len(res.Topics)
-			at[p.Topic] = i
-			res.Topics = append(res.Topics, kmsg.AlterReplicaLogDirsResponseTopic{Topic: p.Topic})
-		}
 		out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 		out.Partition = int32(p.Partition)
 		if err := h.cfg.Replicas.AlterLogDir(p, wanted[p]); err != nil {
 			c.cfg.Log.Warn("cannot move replica to another log directory", "replica", p.String(), "directory", wanted[p], "error", err)
 			out.ErrorCode = int16(errcode.CodeOf(err))
 		}
-		res.Topics[i].Partitions = append(res.Topics[i].Partitions, out)
+		t := topics.entry(&res.Topics, p.Topic, kmsg.AlterReplicaLogDirsResponseTopic{Topic: p.Topic})
+		t.Partitions = append(t.Partitions, out)
 	}
 	return res
 }

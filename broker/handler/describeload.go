@@ -32,7 +32,7 @@ func (h *Handlers) describeLoad(_ context.Context, c *call, req *protocol.Docume
 // loadOf builds the report for the given log directories and their replicas. A future replica is omitted, because it is not assigned yet.
 func (h *Handlers) loadOf(dirs []logdirs.DirectoryState) load.Report {
 	report := load.Report{Broker: h.cfg.Self, Latency: h.produceLatency.Read(h.steady.Ms(h.cfg.Clock.Now()))}
-	topics := map[kafka.TopicID]int{}
+	topics := positions[kafka.TopicID]{}
 	for dir, d := range dirs {
 		if d.UsableBytes > 0 { // Otherwise the disk could not be measured or accepts nothing.
 			d.UsableBytes = min(d.UsableBytes+d.DeletingBytes, d.TotalBytes)
@@ -45,13 +45,9 @@ func (h *Handlers) loadOf(dirs []logdirs.DirectoryState) load.Report {
 			if !ok {
 				continue
 			}
-			at, listed := topics[id]
-			if !listed {
-				at, topics[id] = len(report.Topics), len(report.Topics)
-				report.Topics = append(report.Topics, load.Topic{ID: id})
-			}
+			t := topics.entry(&report.Topics, id, load.Topic{ID: id})
 			r.Dir = dir
-			report.Topics[at].Replicas = append(report.Topics[at].Replicas, r)
+			t.Replicas = append(t.Replicas, r)
 		}
 	}
 	return report

@@ -23,15 +23,10 @@ func (h *Handlers) describeLogDirs(_ context.Context, c *call, req *kmsg.Describ
 		if d.Err != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
 		}
-		byTopic := make(map[string]int, len(d.Replicas))
+		topics := make(positions[string], len(d.Replicas))
 		for _, r := range d.Replicas {
-			at, ok := byTopic[r.Partition.Topic]
-			if !ok {
-				at = len(out.Topics)
-				byTopic[r.Partition.Topic] = at
-				out.Topics = append(out.Topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: r.Partition.Topic})
-			}
-			out.Topics[at].Partitions = append(out.Topics[at].Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
+			t := topics.entry(&out.Topics, r.Partition.Topic, kmsg.DescribeLogDirsResponseDirTopic{Topic: r.Partition.Topic})
+			t.Partitions = append(t.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{
 				Partition: int32(r.Partition.Partition), Size: r.SizeBytes, OffsetLag: r.OffsetLag, IsFuture: r.Future,
 			})
 		}

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -366,15 +367,11 @@ func (s *sessions) evict(owner fair.Owner, privileged bool, size int, nowMs int6
 			minimum = e
 		}
 	}
-	switch {
-	case stale != nil:
-		s.drop(stale)
-	case minimum != nil:
-		s.drop(minimum)
-	default:
-		return false
+	victim := cmp.Or(stale, minimum)
+	if victim != nil {
+		s.drop(victim)
 	}
-	return true
+	return victim != nil
 }
 
 // lessThan reports whether s has a lower priority than a session with the given properties. Follower sessions rank above consumer sessions, and

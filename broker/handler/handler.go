@@ -219,11 +219,8 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyDescribeLoad, h.guard(kind, reply(h.describeLoad)))
 	out.Bind(protocol.KeyDescribeRemoteStorage, h.guard(kind, reply(h.describeRemoteStorage)))
 	out.Bind(protocol.KeyDescribeClients, h.guard(kind, document(h.describeClients)))
-	out.Bind(protocol.KeyRestoreTopic, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyRestoreUser, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeProblems, h.guard(kind, h.describeProblems))
 	out.Bind(protocol.KeyDescribeGuardrails, h.guard(kind, h.describeGuardrails))
-	out.Bind(protocol.KeyAlterGuardrails, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeRetentionHolds, h.guard(kind, reply(h.describeRetentionHolds)))
 	out.Bind(protocol.KeyDescribeLosses, h.guard(kind, h.describeLosses))
 	out.Bind(protocol.KeyAlterLosses, h.guard(kind, h.alterLosses))
@@ -231,15 +228,14 @@ func (h *Handlers) Bind(kind protocol.ListenerSet) *protocol.Handlers[listener.H
 	out.Bind(protocol.KeyStartScrub, h.guard(kind, document(h.scrub)))
 	out.Bind(protocol.KeyCompareReplica, h.guard(kind, document(h.compareReplica)))
 	out.Bind(protocol.KeySkipCorruptRecords, h.guard(kind, document(h.skipCorruptRecords)))
-	out.Bind(protocol.KeyAlterRetentionHolds, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyReadMetadataLog, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyDescribeMigration, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyAlterMigration, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyDescribeBalancer, h.guard(kind, h.forward))
-	out.Bind(protocol.KeyAlterBalancer, h.guard(kind, h.forward))
 	out.Bind(protocol.KeyDescribeMirrors, h.guard(kind, document(h.describeMirrors)))
 	out.Bind(protocol.KeySyncMirror, h.guard(kind, reply(h.syncMirror)))
-	out.Bind(protocol.KeyAlterMirror, h.guard(kind, h.forward))
+	for _, key := range []protocol.Key{
+		protocol.KeyRestoreTopic, protocol.KeyRestoreUser, protocol.KeyAlterGuardrails, protocol.KeyAlterRetentionHolds, protocol.KeyReadMetadataLog,
+		protocol.KeyDescribeMigration, protocol.KeyAlterMigration, protocol.KeyDescribeBalancer, protocol.KeyAlterBalancer, protocol.KeyAlterMirror,
+	} {
+		out.Bind(key, h.guard(kind, h.forward))
+	}
 	return out
 }
 
@@ -324,4 +320,17 @@ func (h *Handlers) guard(kind protocol.ListenerSet, next serve) listener.Handler
 		}
 		return c.serveOrRedirect(ctx, next)
 	}
+}
+
+// positions groups the results of a response by key, in the order of first appearance. It holds the index of each key's entry in a list.
+type positions[K comparable] map[K]int
+
+// entry returns the entry of key in list. If there is none yet, it appends empty.
+func (at positions[K]) entry[T any](list *[]T, key K, empty T) *T {
+	i, ok := at[key]
+	if !ok {
+		i = len(*list)
+		at[key], *list = i, append(*list, empty)
+	}
+	return &(*list)[i]
 }

@@ -31,7 +31,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 	res.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
 	var remote []replica.OffsetLookup
 	fromCoordinator := groupCoordinatorClientID.MatchString(c.clientID()) && c.mayReplicate()
-	duplicate, reported := duplicatePartitions(req), map[kafka.TopicPartition]bool{}
+	times, reported := timesListed(req), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {
 		requested := &req.Topics[i]
 		out := kmsg.ListOffsetsResponseTopic{Topic: requested.Topic}
@@ -49,7 +49,7 @@ func (h *Handlers) listOffsets(ctx context.Context, c *call, req *kmsg.ListOffse
 			switch {
 			case !allowed:
 				err = errcode.TopicAuthorizationFailed.Err()
-			case duplicate[tp]:
+			case times[tp] > 1:
 				reported[tp], err = true, errcode.InvalidRequest.Err()
 			case !timestampServed(req.Version, p.Timestamp):
 				err = errcode.UnsupportedVersion.Err()
@@ -94,36 +94,23 @@ func partitionOf(topic string, partition int32) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: topic, Partition: kafka.PartitionID(partition)}
 }
 
-// duplicatePartitions returns the partitions that a request lists more than once.
-func duplicatePartitions(req *kmsg.ListOffsetsRequest) map[kafka.TopicPartition]bool {
-	seen, duplicate := make(map[kafka.TopicPartition]bool, len(req.Topics)), map[kafka.TopicPartition]bool{}
-	for i := range req.Topics {
-		for _, p := range req.Topics[i].Partitions {
-			tp := kafka.TopicPartition{Topic: req.Topics[i].Topic, Partition: kafka.PartitionID(p.Partition)}
-			if seen[tp] {
-				duplicate[tp] = true
-			}
-			seen[tp] = true
+// timesListed returns how often a request lists each partition.
+func timesListed(req *kmsg.ListOffsetsRequest) map[kafka.TopicPartition]int {
+	times := make(map[kafka.TopicPartition]int, len(req.Topics))
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			times[partitionOf(t.Topic, p.Partition)]++
 		}
 	}
-	return duplicate
+	return times
 }
 
-// timestampServed reports whether a request version supports timestamp. Negative timestamps are special queries, which were added in different
-// versions.
+// firstVersion holds the request version that added each special query, which is a negative timestamp. Every version has Latest and Earliest.
+var firstVersion = map[int64]int16{replica.MaxTimestamp: 7, replica.EarliestLocal: 8, replica.LatestTiered: 9, replica.EarliestPendingUpload: 11}
+
+// timestampServed reports whether a request version supports timestamp.
 func timestampServed(version int16, timestamp int64) bool {
-	switch timestamp {
-	case replica.MaxTimestamp:
-		return version >= 7
-	case replica.EarliestLocal:
-		return version >= 8
-	case replica.LatestTiered:
-		return version >= 9
-	case replica.EarliestPendingUpload:
-		return version >= 11
-	default:
-		return timestamp >= replica.Earliest
-	}
+	return timestamp >= replica.Earliest || firstVersion[timestamp] != 0 && version >= firstVersion[timestamp]
 }
 
 func offsetQuery(req *kmsg.ListOffsetsRequest, p kmsg.ListOffsetsRequestTopicPartition) replica.OffsetQuery {

@@ -64,7 +64,7 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, c *call, req *kmsg.Shar
 }
 
 func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.ShareAcknowledgeResponse) {
-	topicIndex := map[kafka.TopicID]int{}
+	topics := positions[kafka.TopicID]{}
 	acks.each(ctx, func(id kafka.TopicID, n kafka.PartitionID, err error) {
 		p := kmsg.NewShareAcknowledgeResponseTopicPartition()
 		p.Partition = int32(n)
@@ -74,13 +74,8 @@ func (c *call) buildAckResponse(ctx context.Context, acks shareAcks, res *kmsg.S
 			p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(leader.ID), int32(leader.Epoch)
 			res.NodeEndpoints = withBroker(c, res.NodeEndpoints, leader.ID)
 		}
-		at, ok := topicIndex[id]
-		if !ok {
-			at = len(res.Topics)
-			topicIndex[id] = at
-			res.Topics = append(res.Topics, kmsg.ShareAcknowledgeResponseTopic{TopicID: id})
-		}
-		res.Topics[at].Partitions = append(res.Topics[at].Partitions, p)
+		t := topics.entry(&res.Topics, id, kmsg.ShareAcknowledgeResponseTopic{TopicID: id})
+		t.Partitions = append(t.Partitions, p)
 	})
 }
 

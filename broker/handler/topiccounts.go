@@ -75,12 +75,8 @@ func (t *topicCounters) add(name string, im *image.Image) *TopicCounts {
 
 // withoutDeleted returns a copy of known with only the topics that exist in im.
 func withoutDeleted(known map[string]*TopicCounts, im *image.Image) map[string]*TopicCounts {
-	next := make(map[string]*TopicCounts, len(known)+1)
-	for name, c := range known {
-		if im.TopicByName(name) != nil {
-			next[name] = c
-		}
-	}
+	next := maps.Clone(known)
+	maps.DeleteFunc(next, func(name string, _ *TopicCounts) bool { return im.TopicByName(name) == nil })
 	return next
 }
 

@@ -86,8 +86,7 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 	defer s.mu.Unlock()
 	k := sessionKey{group, member}
 	sess := s.open[k]
-	switch {
-	case epoch == InitialEpoch:
+	if epoch == InitialEpoch {
 		s.end(k)
 		sess = &session{epoch: 1, conn: conn, owner: owner, has: map[partitionKey]*cachedPartition{}}
 		if !s.slots.Overcommit(sess, owner, 1, s.limit) {
@@ -96,14 +95,8 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 		s.open[k] = sess
 		s.groups[group]++
 		s.byConn[conn] = append(s.byConn[conn], k)
-	case sess == nil:
-		return nil, errcode.ShareSessionNotFound.Err()
-	case epoch == FinalEpoch:
-		return nil, nil
-	case epoch != sess.epoch:
-		return nil, errcode.InvalidShareSessionEpoch.Err()
-	default:
-		sess.next()
+	} else if err := sess.advance(epoch); err != nil || epoch == FinalEpoch {
+		return nil, err
 	}
 	add = sess.missing(add)
 	if growth := len(sess.parts) + len(add) - sess.peak; growth > 0 {
@@ -120,26 +113,25 @@ func (s *Sessions) Begin(group string, member core.MemberID, epoch int32, conn u
 func (s *Sessions) Acknowledge(group string, member core.MemberID, epoch int32) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sess := s.open[sessionKey{group, member}]
-	switch {
-	case epoch == InitialEpoch:
+	if epoch == InitialEpoch {
 		return errcode.InvalidShareSessionEpoch.Err()
-	case sess == nil:
+	}
+	return s.open[sessionKey{group, member}].advance(epoch)
+}
+
+// advance checks the epoch of a request that continues or ends the session, which is nil if it does not exist. If the session continues, advance
+// increments its epoch, wrapping around to 1.
+func (s *session) advance(epoch int32) error {
+	switch {
+	case s == nil:
 		return errcode.ShareSessionNotFound.Err()
 	case epoch == FinalEpoch:
 		return nil
-	case epoch != sess.epoch:
+	case epoch != s.epoch:
 		return errcode.InvalidShareSessionEpoch.Err()
 	}
-	sess.next()
+	s.epoch = max(s.epoch+1, 1)
 	return nil
-}
-
-// next increments the epoch, wrapping around to 1.
-func (s *session) next() {
-	if s.epoch++; s.epoch < 0 {
-		s.epoch = 1
-	}
 }
 
 // missing returns the given partitions that are not in the session.
