@@ -106,12 +106,8 @@ func (p *prober) run(ctx context.Context, confirmLocation func(context.Context) 
 			return
 		}
 		if err == nil {
-			select {
-			case <-p.wake:
-				write = true
-			case <-time.After(min(p.cfg.Interval, probeInterval) - retryInterval):
-			case <-ctx.Done():
-			}
+			elapsed := loop.Await(ctx, clock.System, p.wake, max(0, min(p.cfg.Interval, probeInterval)-retryInterval))
+			write = !elapsed
 		}
 	}
 }

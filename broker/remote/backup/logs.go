@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"kvorum/broker/remote/backup/format"
@@ -148,11 +149,7 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decide
 	g.End = p.Start
 	if base != nil && base.End > p.Start {
 		g.End, g.FullAtMs = base.End, base.FullAtMs
-		for _, c := range base.Chunks {
-			if c.End > p.Start {
-				g.Chunks = append(g.Chunks, c)
-			}
-		}
+		g.Chunks = slices.DeleteFunc(slices.Clone(base.Chunks), func(c format.Chunk) bool { return c.End <= p.Start })
 	}
 	if start := l.Log.LogStart(); g.End < start {
 		return nil, fmt.Errorf("the log lacks offsets %d to %d, and the backup may have the only copy of them; if they are not needed, delete them with "+

@@ -105,10 +105,7 @@ func (w *metadataWriter) report(ctx context.Context, im *image.Image) error {
 		} else if err != nil {
 			return err
 		}
-		w.positions = map[format.Key]format.Position{}
-		for _, p := range previous.Positions {
-			w.positions[p.Key] = p
-		}
+		w.positions = format.LatestPositions(previous.Positions)
 	}
 	maps.DeleteFunc(w.positions, func(k format.Key, _ format.Position) bool { return im.Partition(k.TopicID, k.Partition) == nil })
 	now := time.Now()

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/storage"
@@ -113,10 +114,9 @@ func New(cfg Config) *Service {
 
 // Run uploads backups until ctx is canceled.
 func (s *Service) Run(ctx context.Context) {
-	var running sync.WaitGroup
-	running.Go(func() { s.loop(ctx, periodic.MetadataBackup, &s.rounds[0], s.metadata.round) })
-	running.Go(func() { s.loop(ctx, periodic.LogBackup, &s.rounds[1], s.logs.round) })
-	running.Wait()
+	loop.RunAll(ctx,
+		func(ctx context.Context) { s.loop(ctx, periodic.MetadataBackup, &s.rounds[0], s.metadata.round) },
+		func(ctx context.Context) { s.loop(ctx, periodic.LogBackup, &s.rounds[1], s.logs.round) })
 }
 
 func (s *Service) loop(ctx context.Context, task periodic.Task, o *outcome, round func(context.Context) error) {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"kvorum/broker/remote/backup/format"
-	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/internal/aging"
@@ -299,7 +298,7 @@ func (w *metadataWriter) tiered(ctx context.Context, p core.Partition, start, en
 		}
 		at := name.Location(w.cfg.Prefix)
 		m, err := object.LoadManifest(ctx, w.cfg.Store, at)
-		if errors.Is(err, object.ErrCorrupt) || errors.Is(err, bucket.ErrNotFound) {
+		if object.Unusable(err) {
 			continue
 		} else if err != nil {
 			return false, err

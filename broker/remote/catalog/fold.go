@@ -54,9 +54,11 @@ type source struct {
 	count     int32
 }
 
-func (s source) String() string {
-	return kafka.TopicPartition{Topic: Topic, Partition: s.partition}.String()
+func (s source) topicPartition() kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: Topic, Partition: s.partition}
 }
+
+func (s source) String() string { return s.topicPartition().String() }
 
 // fold is the result of reading one metadata partition up to an offset. It does no I/O and is not safe for concurrent use.
 type fold struct {

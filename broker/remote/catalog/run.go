@@ -3,6 +3,7 @@ package catalog
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"kvorum/broker/internal/loop"
@@ -55,7 +56,7 @@ func (r *supervisor) follow(ctx context.Context, im *image.Image) {
 		for _, s := range shards {
 			s.forgetDeleted(im) // This also wakes the callers that wait for the deleted topic.
 		}
-		if len(shards) > 0 && !hasCatalogs(shards) {
+		if len(shards) > 0 && !slices.ContainsFunc(shards, (*shard).hasCatalogs) {
 			r.replaceShards(ctx, nil)
 		}
 		return
@@ -95,16 +96,10 @@ func (r *supervisor) assign(ctx context.Context, assignments map[kafka.BrokerID]
 	}
 }
 
-func hasCatalogs(shards []*shard) bool {
-	for _, s := range shards {
-		s.mu.RLock()
-		n := len(s.catalogs)
-		s.mu.RUnlock()
-		if n > 0 {
-			return true
-		}
-	}
-	return false
+func (s *shard) hasCatalogs() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return len(s.catalogs) > 0
 }
 
 // replaceShards creates the shards of a new topic. They inherit the catalogs of the previous topic, which may be the only description of segments that

@@ -180,10 +180,6 @@ func listEnds(ctx context.Context, conn batcher.Link, queries []*endQuery) error
 	return nil
 }
 
-func (s *shard) topicPartition() kafka.TopicPartition {
-	return kafka.TopicPartition{Topic: Topic, Partition: s.partition}
-}
-
 // offsetIn returns the shard's offset in the results of a ListOffsets request.
 func (s *shard) offsetIn(results listoffsets.Results) (kafka.Offset, error) {
 	r := results[s.topicPartition()]

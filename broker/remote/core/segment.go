@@ -2,7 +2,11 @@
 // segments belong to a replica's log, and selects the segments to copy and to delete.
 package core
 
-import "kvorum/internal/kafka"
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+)
 
 // Partition identifies a partition across deletions of its topic.
 type Partition struct {
@@ -45,4 +49,14 @@ type Segment struct {
 	State  State
 	// TxnIndexEmpty is true if the segment is known to contain no abort marker. Apache Kafka 3.9 never sets it.
 	TxnIndexEmpty bool
+}
+
+// LastEpoch returns the leader epoch of the segment's last record.
+func (s Segment) LastEpoch() kafka.LeaderEpoch {
+	for _, e := range slices.Backward(s.Epochs) {
+		if e.Start <= s.Last {
+			return e.Epoch
+		}
+	}
+	return kafka.NoEpoch
 }

@@ -5,6 +5,8 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kbin"
 )
 
 // chunkIndex is the manifest's record of how the log is divided into chunks.
@@ -98,29 +100,21 @@ func decodeSizes(frame []byte, count int) ([]int64, error) {
 	if err != nil {
 		return nil, err
 	}
-	malformed := corrupt("transformedChunks does not hold the sizes of %d chunks", count)
-	if len(data) < 4 || bigEndian(data[:4]) != int64(count) {
-		return nil, malformed
-	}
-	data = data[4:]
-	sizes := make([]int64, 0, count)
+	in, sizes := kbin.Reader{Src: data}, make([]int64, 0, count)
+	valid := int64(in.Uint32()) == int64(count)
 	if count > 1 {
-		if len(data) < 5 {
-			return nil, malformed
-		}
-		base, width := bigEndian(data[:4]), int(data[4])
-		if data = data[5:]; width < 1 || width > 4 || len(data) < (count-1)*width {
-			return nil, malformed
-		}
-		for range count - 1 {
-			sizes, data = append(sizes, base+bigEndian(data[:width])), data[width:]
+		base, width := int64(in.Uint32()), int(in.Int8())
+		valid = valid && width >= 1 && width <= 4
+		for valid && in.Ok() && len(sizes) < count-1 {
+			sizes = append(sizes, base+bigEndian(in.Span(width)))
 		}
 	}
 	if count > 0 {
-		if len(data) != 4 {
-			return nil, malformed
-		}
-		sizes = append(sizes, bigEndian(data))
+		sizes = append(sizes, int64(in.Uint32()))
+		valid = valid && len(in.Src) == 0
+	}
+	if !valid || !in.Ok() {
+		return nil, corrupt("transformedChunks does not hold the sizes of %d chunks", count)
 	}
 	return sizes, nil
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/cipher"
 	"crypto/rsa"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -15,6 +16,11 @@ import (
 
 // maxPreallocation limits the memory that a download allocates before the data arrives.
 const maxPreallocation = 8 << 20
+
+// Unusable reports whether err means that an object is missing or corrupt, which lasts until an operator repairs it.
+func Unusable(err error) bool {
+	return errors.Is(err, blobstore.ErrNotFound) || errors.Is(err, ErrCorrupt)
+}
 
 // LoadManifest downloads and validates the manifest of a segment. It needs no encryption key.
 func LoadManifest(ctx context.Context, store blobstore.Store, location Location) (m *Manifest, err error) {

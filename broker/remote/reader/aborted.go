@@ -132,7 +132,7 @@ func (t *task) dropEnded(open map[kafka.ProducerID]kafka.Offset, in core.Segment
 	if err == nil {
 		state, err = getIndex[*snapshot](t, s, object.ProducerSnapshot)
 	}
-	if err != nil && !permanent(err) {
+	if err != nil && !object.Unusable(err) {
 		return err
 	}
 	if err == nil && state.open != nil {

@@ -35,7 +35,7 @@ func (r *Reader) Bootstrap(ctx context.Context, p core.Partition, epoch kafka.Le
 			start, err = t.stateAfter(s)
 			return err
 		})
-		if permanent(err) {
+		if object.Unusable(err) {
 			return &DamagedStateError{Start: candidates[0].Start, cause: err}
 		}
 		return err

@@ -39,7 +39,7 @@ func (r *Reader) Defective(p core.Partition) (ids map[core.SegmentID]bool) {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	for k, f := range r.cache.failures {
-		if k.partition == p && permanent(f.err) {
+		if k.partition == p && object.Unusable(f.err) {
 			if ids == nil {
 				ids = map[core.SegmentID]bool{}
 			}

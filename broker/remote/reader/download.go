@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"kvorum/broker/internal/loop"
 )
 
 // A download is canceled after downloadTimeout plus the time that its size takes at minDownloadRate, in bytes per second.
@@ -29,10 +31,7 @@ func (c *cache) run(ctx context.Context) {
 		}
 		c.forceEvict(0)
 		c.mu.Unlock()
-		select {
-		case <-c.changed:
-		case <-ctx.Done():
-		}
+		loop.Await(ctx, c.config.Clock, c.changed, loop.Forever)
 	}
 }
 

@@ -1,11 +1,10 @@
 package reader
 
 import (
-	"errors"
+	"maps"
+	"slices"
 	"time"
 
-	"kvorum/broker/remote/bucket"
-	"kvorum/broker/remote/object"
 	"kvorum/internal/backoff"
 	"kvorum/internal/kafka"
 )
@@ -30,17 +29,13 @@ type failure struct {
 	recorded bool
 }
 
-// permanent reports whether an error lasts until an operator repairs an object.
-func permanent(err error) bool {
-	return errors.Is(err, bucket.ErrNotFound) || errors.Is(err, object.ErrCorrupt)
-}
-
 // recordFailure starts or extends the backoff of an item. c.mu must be held.
 func (c *cache) recordFailure(it item, err error) *failure {
 	f := c.failures[it.key]
 	if f == nil {
 		if len(c.failures) >= maxFailures {
-			c.forgetOldestFailure()
+			oldest := slices.MinFunc(slices.Collect(maps.Values(c.failures)), func(a, b *failure) int { return a.retryAt.Compare(b.retryAt) })
+			delete(c.failures, oldest.key)
 		}
 		it.objects = nil
 		f = &failure{item: it}
@@ -49,16 +44,6 @@ func (c *cache) recordFailure(it item, err error) *failure {
 	f.err, f.count = err, f.count+1
 	f.retryAt = c.config.Clock.Now().Add(backoff.Schedule{Initial: minBackoff, Max: maxBackoff}.Delay(f.count))
 	return f
-}
-
-func (c *cache) forgetOldestFailure() {
-	var oldest *failure
-	for _, f := range c.failures {
-		if oldest == nil || f.retryAt.Before(oldest.retryAt) {
-			oldest = f
-		}
-	}
-	delete(c.failures, oldest.key)
 }
 
 func (c *cache) logFailure(it item, err error) {

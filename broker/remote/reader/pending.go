@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
@@ -218,13 +219,7 @@ func (r *Reader) runPending(ctx context.Context, read *pendingRead) {
 	for _, wake := range waiters {
 		wake()
 	}
-	timer := r.config.Clock.NewTimer(abandonTime)
-	defer timer.Stop()
-	select {
-	case <-read.removed:
-	case <-timer.C():
-	case <-ctx.Done():
-	}
+	loop.Await(ctx, r.config.Clock, read.removed, abandonTime)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.remove(read)

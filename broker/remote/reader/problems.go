@@ -104,7 +104,7 @@ func (r *Reader) recheck(ctx context.Context) {
 	}
 	// A segment that is being deleted can lose its objects before this broker's catalog shows that, so only a repeated failure counts.
 	for _, f := range r.currentFailures() {
-		if r.config.Defective != nil && permanent(f.err) && f.count > 1 && !f.recorded {
+		if r.config.Defective != nil && object.Unusable(f.err) && f.count > 1 && !f.recorded {
 			r.config.Defective(f.partition, f.segment)
 			r.cache.markRecorded(f.key)
 		}

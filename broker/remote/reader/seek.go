@@ -54,7 +54,7 @@ func (t *task) seek(s segment, offset kafka.Offset) (c *cursor, sequential bool,
 		return t.newCursor(s, mark.at), mark.sequential, nil
 	}
 	index, err := getIndex[[]byte](t, s, object.OffsetIndex)
-	if err != nil && !permanent(err) {
+	if err != nil && !object.Unusable(err) {
 		return nil, false, err
 	}
 	// The index is asked for an earlier offset, so the batch that it points to is never returned, and only proves that the position is right. If that

@@ -142,7 +142,7 @@ func (t *task) findTimestampIn(e core.Extent, end kafka.Offset, targetMs int64) 
 		return noRecord, err
 	}
 	index, err := getIndex[[]byte](t, s, object.TimeIndex, object.OffsetIndex)
-	if err != nil && !permanent(err) {
+	if err != nil && !object.Unusable(err) {
 		return noRecord, err
 	}
 	// According to the index, no record up to this offset reaches the target. The offset's own batch is read to confirm that.

@@ -55,7 +55,7 @@ func (r *Replica) bucketSnapshot(ctx context.Context, until kafka.Offset) ([]byt
 		if err != nil {
 			return nil, 0, err
 		}
-		if start.End <= until && len(start.ProducerSnapshot) > 0 && lastEpochOf(segment) == l.Epochs().At(segment.Last) {
+		if start.End <= until && len(start.ProducerSnapshot) > 0 && segment.LastEpoch() == l.Epochs().At(segment.Last) {
 			return start.ProducerSnapshot, start.End, nil
 		}
 		last = segment.Start - 1

@@ -8,7 +8,6 @@ package replicatier
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -75,17 +74,7 @@ func (r *Replica) CopiedEnd() kafka.Offset {
 // StateAfter implements follower.Tier.
 func (r *Replica) StateAfter(ctx context.Context, record kafka.EpochOffset) (storage.RemoteStart, kafka.LeaderEpoch, error) {
 	segment, start, err := r.tiers.reader.Bootstrap(ctx, r.id(), record.Epoch, record.Offset)
-	return start, lastEpochOf(segment), err
-}
-
-// lastEpochOf returns the leader epoch of the last record of a remote segment.
-func lastEpochOf(segment core.Segment) kafka.LeaderEpoch {
-	for _, e := range slices.Backward(segment.Epochs) {
-		if e.Start <= segment.Last {
-			return e.Epoch
-		}
-	}
-	return kafka.NoEpoch
+	return start, segment.LastEpoch(), err
 }
 
 // outline returns what a remote read needs to know about a log.

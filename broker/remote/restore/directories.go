@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -50,9 +51,7 @@ func inspect(node *config.Node) (*directories, error) {
 		if err != nil {
 			return nil, err
 		}
-		if d.clusterID == "" {
-			d.clusterID = meta.ClusterID
-		}
+		d.clusterID = cmp.Or(d.clusterID, meta.ClusterID)
 		if meta.NodeID != node.ID || meta.ClusterID != d.clusterID {
 			return nil, fmt.Errorf("%s is formatted for node %d of cluster %s, not for node %d of %s", dir, meta.NodeID, meta.ClusterID, node.ID, d.clusterID)
 		}

@@ -11,7 +11,6 @@ import (
 
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
-	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/catalog"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
@@ -200,17 +199,13 @@ func (r *historyReader) list(ctx context.Context, prefix string) error {
 	return nil
 }
 
-func unusableSegment(err error) bool {
-	return errors.Is(err, object.ErrCorrupt) || errors.Is(err, bucket.ErrNotFound)
-}
-
 // readManifest adds a segment under the source's own prefix, if it is intact.
 func (r *historyReader) readManifest(ctx context.Context, location object.Location) error {
 	v, listed := r.survey, r.listed[location]
 	v.downloads <- struct{}{}
 	defer func() { <-v.downloads }()
 	m, err := object.LoadManifest(ctx, v.source.Store, location)
-	if err != nil && !unusableSegment(err) {
+	if err != nil && !object.Unusable(err) {
 		return err
 	}
 	if err == nil {
@@ -240,7 +235,7 @@ func (r *historyReader) add(s core.Segment) {
 func (r *historyReader) observe(s core.Segment) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.Unusable = append(r.Unusable, format.Position{Epoch: plan.LastEpoch(s), End: s.Last + 1})
+	r.Unusable = append(r.Unusable, format.Position{Epoch: s.LastEpoch(), End: s.Last + 1})
 }
 
 // inherit adds the segments that the source took over when it was restored, unless they have been deleted since. Other segments under those prefixes
@@ -262,7 +257,7 @@ func (r *historyReader) readTip(ctx context.Context) error {
 	plan.SortSegments(r.Segments)
 	for _, s := range r.Segments {
 		t, err := r.survey.source.readTip(ctx, r.id, s)
-		if unusableSegment(err) {
+		if object.Unusable(err) {
 			r.survey.skip(t.location.Key(object.IndexesObject))
 			r.observe(s)
 			continue

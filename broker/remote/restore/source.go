@@ -7,6 +7,7 @@ import (
 	"crypto/rsa"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -37,10 +38,7 @@ var ErrSeveralClusters = errors.New("the prefix holds the backups of several clu
 
 // objects returns access to the objects of a cluster.
 func (s *Source) objects(c plan.Cluster) backup.Objects {
-	keys := slices.Clone(s.Keys)
-	for _, key := range s.SegmentKeys {
-		keys = append(keys, key)
-	}
+	keys := slices.AppendSeq(slices.Clone(s.Keys), maps.Values(s.SegmentKeys))
 	return backup.Objects{Store: s.Store, Root: format.Root(c.Prefix, c.ID), DecryptWith: keys}
 }
 

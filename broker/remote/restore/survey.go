@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"kvorum/broker/remote/backup"
 	"kvorum/broker/remote/backup/format"
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/restore/plan"
 	"kvorum/internal/kafka"
 )
@@ -114,10 +116,7 @@ func each[T any](ctx context.Context, limit int, items []T, f func(context.Conte
 			return err
 		})
 	}
-	if err := group.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+	return cmp.Or(group.Wait(), ctx.Err())
 }
 
 // readMetadata reads the latest intact metadata backup.
@@ -160,16 +159,12 @@ func (v *survey) readReports(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var names []string
-	for _, o := range listed {
-		names = append(names, o.Key)
-	}
-	slices.Sort(names)
+	slices.SortFunc(listed, func(a, b bucket.Object) int { return cmp.Compare(a.Key, b.Key) })
 	v.Positions = map[format.Key]format.Position{}
-	for _, name := range names {
+	for _, o := range listed {
 		var r format.Report
-		if err := v.objects.GetDocument(ctx, name, &r); backup.Unusable(err) {
-			v.skip(v.objects.Root + name)
+		if err := v.objects.GetDocument(ctx, o.Key, &r); backup.Unusable(err) {
+			v.skip(v.objects.Root + o.Key)
 		} else if err != nil {
 			return err
 		} else {

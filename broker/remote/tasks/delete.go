@@ -72,17 +72,13 @@ func (c *DeletionCursor) advance(batch int, err error) {
 // deleteSegments deletes the objects of segments between the two records that start and finish their deletion. A segment whose objects cannot be deleted
 // remains in state DeleteStarted, and does not hold back the others. So does an unfinished copy, whose objects a later task deletes again.
 func (r *Runner) deleteSegments(ctx context.Context, p core.Partition, segments []core.Segment) error {
-	var unmarked, deleted []core.Segment
-	for _, segment := range segments {
-		if segment.State != core.DeleteStarted {
-			unmarked = append(unmarked, segment)
-		}
-	}
+	unmarked := slices.DeleteFunc(slices.Clone(segments), func(s core.Segment) bool { return s.State == core.DeleteStarted })
 	if len(unmarked) > 0 {
 		if err := r.record(ctx, p, core.DeleteStarted, unmarked...); err != nil {
 			return err
 		}
 	}
+	var deleted []core.Segment
 	var failed error
 	for _, segment := range segments {
 		err := r.Bucket.Delete(ctx, p, segment)

@@ -101,7 +101,8 @@ func (s *story) restore(d *cluster.Deployment) (end int64) {
 	check(t, os.Remove(existingLog))
 	printed, err := summary(ctx, first, line)
 	check(t, err)
-	if !topic(printed, events).Partitions[0].OpenTransactions || !printed.MissingSecrets.Empty() || topic(printed, cluster.Topic).Origin != plan.FromNothing {
+	missing := len(printed.MissingSecrets.Users) + len(printed.MissingSecrets.Configs) + printed.MissingSecrets.Tokens
+	if !topic(printed, events).Partitions[0].OpenTransactions || missing != 0 || topic(printed, cluster.Topic).Origin != plan.FromNothing {
 		t.Errorf("the plan is %+v, want an open transaction, no missing secrets and an empty topic", printed)
 	}
 	if e := topic(printed, events).Partitions[0]; e.AbortedRecords != int64(len(between(s.undecided, 0, int64(e.End)))) || e.LostOffsets <= e.AbortedRecords {

@@ -57,9 +57,6 @@ type SecretNames struct {
 	Tokens  int      `json:"delegation_tokens,omitempty"`
 }
 
-// Empty reports whether there are no secrets.
-func (n SecretNames) Empty() bool { return len(n.Users)+len(n.Configs) == 0 && n.Tokens == 0 }
-
 // Limit implements Document.
 func (*Metadata) Limit() int { return MaxObjectBytes }
 

@@ -139,7 +139,7 @@ func (s *Survey) Partition(origin Origin, id core.Partition, history History) Pa
 	}
 	epoch := reported.Epoch
 	if origin == FromSegments {
-		p, epoch = history.restore(id, reported.Start), max(epoch, LastEpoch(history.Tip))
+		p, epoch = history.restore(id, reported.Start), max(epoch, history.Tip.LastEpoch())
 	}
 	// A topic that is no longer compacted keeps its backup until the remote segments have the same records.
 	if g := s.Generations[key]; g != nil {

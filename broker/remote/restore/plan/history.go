@@ -33,29 +33,19 @@ func (h History) HighestEpoch() (highest kafka.LeaderEpoch) {
 	return highest
 }
 
-// LastEpoch returns the leader epoch of the segment's last record.
-func LastEpoch(s core.Segment) kafka.LeaderEpoch {
-	for _, e := range slices.Backward(s.Epochs) {
-		if e.Start <= s.Last {
-			return e.Epoch
-		}
-	}
-	return kafka.NoEpoch
-}
-
 // SortSegments sorts segments by their suitability as the end of the restored log: the highest leader epoch first, then the highest offset, as in an
 // election that compares logs.
 func SortSegments(segments []core.Segment) {
 	slices.SortFunc(segments, func(a, b core.Segment) int {
-		return cmp.Or(cmp.Compare(LastEpoch(b), LastEpoch(a)), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]),
+		return cmp.Or(cmp.Compare(b.LastEpoch(), a.LastEpoch()), cmp.Compare(b.Last, a.Last), cmp.Compare(a.Start, b.Start), bytes.Compare(a.ID[:], b.ID[:]),
 			bytes.Compare(a.Custom, b.Custom))
 	})
 }
 
 // EndsLineage reports whether a leader epoch index agrees with the last record of a segment.
 func EndsLineage(s core.Segment, epochs []kafka.EpochStart) bool {
-	epoch := LastEpoch(core.Segment{Epochs: epochs, Last: s.Last})
-	return epoch != kafka.NoEpoch && epoch == LastEpoch(s)
+	epoch := core.Segment{Epochs: epochs, Last: s.Last}.LastEpoch()
+	return epoch != kafka.NoEpoch && epoch == s.LastEpoch()
 }
 
 // EndOf returns the offset up to which a segment belongs to the restored history. Its later records were truncated after an unclean election.

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"kvorum/broker/remote/backup/format"
@@ -78,10 +79,8 @@ func (p *Plan) Summary() Summary {
 	}
 	s.warn("These ranges are missing from the bucket. A consumer stops at each one until you reset its offset or delete the records up to there", holes)
 	s.warn("Transactions that are open at the recovery point are aborted in these partitions, even if the source committed them later", open)
-	for _, t := range p.Topics {
-		if t.Name == kafka.TransactionsTopic {
-			s.Warnings = append(s.Warnings, "Each partition has its own recovery point, so a transaction may be restored in only some of its partitions.")
-		}
+	if slices.ContainsFunc(p.Topics, func(t Topic) bool { return t.Name == kafka.TransactionsTopic }) {
+		s.Warnings = append(s.Warnings, "Each partition has its own recovery point, so a transaction may be restored in only some of its partitions.")
 	}
 	s.warn("These mirrors are restored paused, and their topics stay read-only until you promote or fail over the mirrors", p.PausedMirrors)
 	s.Warnings = append(s.Warnings, "Retention and compaction of the restored topics are suspended, because their configs may be outdated. Review them with "+
