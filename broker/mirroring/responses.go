@@ -1,6 +1,7 @@
 package mirroring
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -153,10 +154,8 @@ func (f *fetcher) locate(ctx context.Context, states []*fetchState) error {
 		switch {
 		case start.Omitted || end.Omitted:
 			f.reject(s, errcode.UnknownTopicOrPartition)
-		case start.Code != errcode.None:
-			f.reject(s, start.Code)
-		case end.Code != errcode.None:
-			f.reject(s, end.Code)
+		case start.Code != errcode.None || end.Code != errcode.None:
+			f.reject(s, cmp.Or(start.Code, end.Code))
 		case s.planned.Kind == core.FindNewer:
 			s.partition.apply(s.route, func(c *core.Partition, l core.Log) { c.HandleNewer(l, end.Offset, end.TimestampMs) })
 			f.enqueue(s)

@@ -6,6 +6,7 @@
 package mirroring
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -173,9 +174,7 @@ func (s *Service) lead(next *snapshot) (fetched map[string]workload, sealing []*
 	before := s.led.Load()
 	now := &ledPartitions{partitions: map[statetable.Partition]*partition{}, bytes: map[string]*atomic.Int64{}}
 	for name := range next.Mirrors {
-		if now.bytes[name] = before.bytes[name]; now.bytes[name] == nil {
-			now.bytes[name] = new(atomic.Int64)
-		}
+		now.bytes[name] = cmp.Or(before.bytes[name], new(atomic.Int64))
 	}
 	fetched = map[string]workload{}
 	for key, a := range next.assignments {

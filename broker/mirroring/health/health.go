@@ -54,9 +54,13 @@ func invalidEntries(invalid []statetable.Invalid) []problem.Problem {
 	if len(invalid) == 0 {
 		return nil
 	}
+	summary := fmt.Sprintf("the metadata of a mirror cannot be decoded: %s", invalid[0])
+	if len(invalid) > 1 {
+		summary += fmt.Sprintf(" (and %d more)", len(invalid)-1)
+	}
 	return []problem.Problem{{
 		Kind:    problem.MirrorStateInvalid,
-		Summary: fmt.Sprintf("the metadata of a mirror cannot be decoded: %s%s", invalid[0], andMore(len(invalid)-1)),
+		Summary: summary,
 		Impact:  "the affected topics are not mirrored, and they remain read-only",
 		Remedy: "upgrade the reporting brokers to the release that wrote the entry. If the entry is corrupt, run " +
 			"`kvorum mirror failover NAME --topics TOPIC` to make a topic writable, or fail over and delete the whole mirror",
@@ -202,11 +206,4 @@ func pauses(m *mirror.MirrorStatus) []problem.Problem {
 
 func partitionName(topic string, id kafka.PartitionID) string {
 	return kafka.TopicPartition{Topic: topic, Partition: id}.String()
-}
-
-func andMore(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" (and %d more)", n)
 }

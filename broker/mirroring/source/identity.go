@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -140,11 +141,8 @@ func (id *identity) checkKeytab() error {
 // and Metadata are already redacted. Use Redact for the errors of a connection, which can come from reauthentication.
 func (c *Cluster) Redact(err error) error {
 	c.mu.Lock()
-	id := c.identity
+	id := cmp.Or(c.identity, &identity{})
 	c.mu.Unlock()
-	if id == nil {
-		id = &identity{}
-	}
 	return id.redact(err)
 }
 
@@ -158,8 +156,8 @@ func (id *identity) redact(err error) error {
 	text := err.Error()
 	for _, values := range []map[string]string{id.resolved, id.options} {
 		for name, value := range values {
-			if secretName.MatchString(name) {
-				text = hide(text, value)
+			if secretName.MatchString(name) && len(value) >= minHidden {
+				text = strings.ReplaceAll(text, value, "[hidden]")
 			}
 		}
 	}
@@ -171,13 +169,6 @@ func (id *identity) redact(err error) error {
 
 // minHidden is the length from which a secret is hidden. Replacing a shorter one within ordinary words would reveal it.
 const minHidden = 6
-
-func hide(text, secret string) string {
-	if len(secret) < minHidden {
-		return text
-	}
-	return strings.ReplaceAll(text, secret, "[hidden]")
-}
 
 // Printable truncates a text from the source to limit bytes, and replaces its control characters and invalid bytes.
 func Printable(text string, limit int) string {

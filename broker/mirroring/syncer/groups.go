@@ -370,18 +370,21 @@ func (p *pass) commit(ctx context.Context, g *group, offsets core.Offsets) (comm
 		return nil, nil
 	}
 	var rejection error
+	record := func(tp kafka.TopicPartition, code int16) {
+		if code == 0 {
+			committed = append(committed, tp)
+		}
+		rejection = cmp.Or(rejection, errcode.Code(code).Err())
+	}
 	err := p.local.with(ctx, g.coordinator, func(conn *link.Conn) error {
 		req := p.commitRequest(g.name, offsets)
 		if len(req.Topics) == 0 {
 			return nil
 		}
-		var body kmsg.Response
-		var err error
 		if g.share {
-			body, err = sendAsShare(ctx, conn, req)
-		} else {
-			body, err = send(ctx, conn, req)
+			return commitAsShare(ctx, conn, req, record)
 		}
+		body, err := send(ctx, conn, req)
 		if err != nil {
 			return err
 		}
@@ -391,10 +394,7 @@ func (p *pass) commit(ctx context.Context, g *group, offsets core.Offsets) (comm
 		}
 		for _, t := range body.(*kmsg.OffsetCommitResponse).Topics {
 			for _, result := range t.Partitions {
-				if result.ErrorCode == 0 {
-					committed = append(committed, partition(cmp.Or(t.Topic, names[t.TopicID]), result.Partition))
-				}
-				rejection = cmp.Or(rejection, errcode.Code(result.ErrorCode).Err())
+				record(partition(cmp.Or(t.Topic, names[t.TopicID]), result.Partition), result.ErrorCode)
 			}
 		}
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -87,14 +88,9 @@ func (r *remote) allTopics(ctx context.Context, pattern string, d core.Destinati
 	for _, t := range topics {
 		delete(unlisted, t.Name)
 	}
-	var names []string
-	for name, wanted := range unlisted {
-		if wanted {
-			names = append(names, name)
-		}
-	}
-	if len(names) > 0 {
-		more, err := r.topics(ctx, names)
+	maps.DeleteFunc(unlisted, func(_ string, wanted bool) bool { return !wanted })
+	if len(unlisted) > 0 {
+		more, err := r.topics(ctx, slices.Collect(maps.Keys(unlisted)))
 		if err != nil {
 			return nil, err
 		}

@@ -63,8 +63,8 @@ func (p *pass) advanceDrained(ctx context.Context, groups []*group, topics []cor
 	return p.remote.cluster.Redact(err)
 }
 
-// sendAsShare sets the start offsets of a share group to the offsets of a commit, and returns the outcome as an OffsetCommit response.
-func sendAsShare(ctx context.Context, conn *link.Conn, commit *kmsg.OffsetCommitRequest) (kmsg.Response, error) {
+// commitAsShare sets the start offsets of a share group to the offsets of a commit, and passes each error code of the response to record.
+func commitAsShare(ctx context.Context, conn *link.Conn, commit *kmsg.OffsetCommitRequest, record func(kafka.TopicPartition, int16)) error {
 	req := &kmsg.AlterShareGroupOffsetsRequest{GroupID: commit.Group}
 	for _, t := range commit.Topics {
 		topic := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: t.Topic}
@@ -75,19 +75,17 @@ func sendAsShare(ctx context.Context, conn *link.Conn, commit *kmsg.OffsetCommit
 	}
 	body, err := send(ctx, conn, req)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	altered, resp := body.(*kmsg.AlterShareGroupOffsetsResponse), new(kmsg.OffsetCommitResponse)
+	altered := body.(*kmsg.AlterShareGroupOffsetsResponse)
 	if altered.ErrorCode != 0 {
-		resp.Topics = []kmsg.OffsetCommitResponseTopic{{Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: altered.ErrorCode}}}}
-		return resp, nil
+		record(kafka.TopicPartition{}, altered.ErrorCode)
+		return nil
 	}
 	for _, t := range altered.Topics {
-		topic := kmsg.OffsetCommitResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
-			topic.Partitions = append(topic.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: p.ErrorCode})
+			record(partition(t.Topic, p.Partition), p.ErrorCode)
 		}
-		resp.Topics = append(resp.Topics, topic)
 	}
-	return resp, nil
+	return nil
 }
