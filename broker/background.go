@@ -49,10 +49,7 @@ func (b *Broker) growthOf(selected func(*replica.Partition, storage.LogConfig) b
 	}
 }
 
-var schedulerMetrics = []metric[background.Stats]{
-	gauge("kvorum_background_reference_latency_seconds", "99th percentile of produce latency without background work.",
-		func(s background.Stats) float64 { return known(s.Reference.Seconds(), s.Reference > 0) }),
-}
+var referenceLatencyMetric = gaugeFamily("kvorum_background_reference_latency_seconds", "99th percentile of produce latency without background work.")
 
 var backgroundWorkMetrics = []metric[background.WorkStats]{
 	gauge("kvorum_background_limit_bytes_per_second", "Throughput that the scheduler currently allows a kind of background work, or 0 if there is no limit.",
@@ -63,7 +60,7 @@ var backgroundWorkMetrics = []metric[background.WorkStats]{
 
 func (c collector) background(out chan<- prometheus.Metric) {
 	stats := c.b.scheduler.Stats()
-	collect(out, schedulerMetrics, stats)
+	referenceLatencyMetric.emit(out, known(stats.Reference.Seconds(), stats.Reference > 0))
 	for _, work := range stats.Work {
 		collect(out, backgroundWorkMetrics, work, work.Kind.String())
 	}

@@ -16,6 +16,6 @@ func (Certificates) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c Certificates) Collect(out chan<- prometheus.Metric) {
 	for _, certificate := range c {
-		collect(out, certificateMetrics, certificate, certificate.Listener())
+		certificateMetric.emit(out, certificate.Expiry().Unix(), certificate.Listener())
 	}
 }

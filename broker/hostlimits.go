@@ -35,21 +35,14 @@ func (h *hostLimits) run(ctx context.Context) {
 			if maps.Equal(hosts, h.current) {
 				continue
 			}
-			if err := h.apply(ctx, hosts); err != nil && ctx.Err() == nil {
+			if addresses, err := listener.Addresses(ctx, hosts); err == nil {
+				h.slots.SetAddresses(addresses)
+				h.current = hosts
+			} else if ctx.Err() == nil {
 				h.logger.Error("keeping the previous per-host connection limits; set them again when every host name resolves", "error", err)
 			}
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-func (h *hostLimits) apply(ctx context.Context, hosts map[string]int) error {
-	addresses, err := listener.Addresses(ctx, hosts)
-	if err != nil {
-		return err
-	}
-	h.slots.SetAddresses(addresses)
-	h.current = hosts
-	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -144,36 +145,21 @@ func (b *Broker) Addr(name string) net.Addr {
 	return nil
 }
 
-// endpoints returns the endpoints that the broker registers.
-func (b *Broker) endpoints() ([]image.Endpoint, error) {
-	host := ""
-	if slices.ContainsFunc(b.cfg.Node.Broker.Listeners, func(l config.Listener) bool { return l.Advertised.Host == "" }) {
-		var err error
-		if host, err = listener.Hostname(); err != nil {
-			return nil, err
-		}
-	}
-	return advertised(b.cfg.Node.Broker, host, func(name string) uint16 {
-		if tcp, ok := b.Addr(name).(*net.TCPAddr); ok {
-			return uint16(tcp.Port)
-		}
-		return 0
-	}), nil
-}
-
-// advertised returns the advertised endpoints of all listeners, including the inter-broker listener. port returns the bound port of a listener that
-// is configured with port 0.
-func advertised(b *config.Broker, hostname string, port func(name string) uint16) []image.Endpoint {
-	var out []image.Endpoint
-	for _, l := range b.Listeners {
+// endpoints returns the advertised endpoints of all listeners, including the inter-broker listener. A listener that is configured with port 0 advertises
+// its bound port.
+func (b *Broker) endpoints() (all []image.Endpoint, err error) {
+	hostname := sync.OnceValues(listener.Hostname)
+	for _, l := range b.cfg.Node.Broker.Listeners {
 		e := image.Endpoint{Name: l.Name, Host: l.Advertised.Host, Port: l.Advertised.Port, SecurityProtocol: int16(l.Security)}
 		if e.Host == "" {
-			e.Host = hostname
+			if e.Host, err = hostname(); err != nil {
+				return nil, err
+			}
 		}
-		if e.Port == 0 {
-			e.Port = port(l.Name)
+		if tcp, ok := b.Addr(l.Name).(*net.TCPAddr); ok && e.Port == 0 {
+			e.Port = uint16(tcp.Port)
 		}
-		out = append(out, e)
+		all = append(all, e)
 	}
-	return out
+	return all, nil
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -19,7 +20,7 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/printable"
-	"kvorum/listener/secure"
+	"kvorum/metadatalog/retentionhold"
 )
 
 // Broker metrics are named after Apache Kafka's MBeans. A name consists of "kafka_", the MBean type without its Kafka prefix and Metrics suffix, and
@@ -302,11 +303,8 @@ var lifecycleMetrics = []metric[lifecycleStats]{
 		func(f lifecycleStats) int { return flag(f.Fenced) }),
 }
 
-var certificateMetrics = []metric[*secure.Server]{
-	gauge("kvorum_listener_certificate_expiration_timestamp_seconds",
-		"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the earliest time is reported.",
-		func(c *secure.Server) int64 { return c.Expiry().Unix() }, "listener"),
-}
+var certificateMetric = gaugeFamily("kvorum_listener_certificate_expiration_timestamp_seconds",
+	"Expiration time of the listener's certificate, in seconds since the Unix epoch. With several certificates, the earliest time is reported.", "listener")
 
 // groupsTimeout limits how long a scrape waits for the coordinators' event loops.
 const groupsTimeout = 2 * time.Second
@@ -341,7 +339,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	c.background(out)
 	if im := c.b.visible.Load(); im.At().Offset != kafka.NoOffset { // These values depend on the metadata.
 		collect(out, scrubMetrics, c.b.scrubber.Stats())
-		collect(out, retentionHoldMetrics, im)
+		heldTopicsMetric.emit(out, len(slices.Collect(retentionhold.Topics(im, ""))))
 	}
 	c.tiering(out)
 	c.mirrors(out)

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"kvorum/config"
 	"kvorum/config/external"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/listener"
 	"kvorum/protocol"
@@ -83,9 +85,7 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 	if cfg.Node.Broker == nil {
 		panic("broker: New called for a node without the broker role")
 	}
-	if cfg.ShutdownTimeout == 0 {
-		cfg.ShutdownTimeout = DefaultShutdownTimeout
-	}
+	cfg.ShutdownTimeout = cmp.Or(cfg.ShutdownTimeout, DefaultShutdownTimeout)
 	b := &Broker{
 		cfg: cfg, startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
 	}
@@ -143,7 +143,9 @@ func (b *Broker) assemble(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.registration = lifecycle.NewRegistration(b.cfg.Node, b.cfg.ClusterID, b.identity, endpoints, sorted(b.dirs.Online()))
+	directories := b.dirs.Online()
+	slices.SortFunc(directories, kafka.DirectoryID.Compare)
+	b.registration = lifecycle.NewRegistration(b.cfg.Node, b.cfg.ClusterID, b.identity, endpoints, directories)
 	b.publisher = &publisher{broker: b, history: historyGuard{dirs: b.dirs}}
 	return nil
 }

@@ -19,7 +19,6 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/internal/kafka"
-	"kvorum/internal/problem"
 )
 
 // backupMetrics are exported only by a broker that uploads backups.
@@ -88,11 +87,4 @@ func (b *Broker) ledPartitions() (led []backup.Led) {
 		}
 	}
 	return led
-}
-
-func (b *Broker) backupProblems() []problem.Problem {
-	if b.backup == nil {
-		return nil
-	}
-	return b.backup.Problems()
 }

@@ -103,12 +103,7 @@ var remoteReaderMetrics = []metric[reader.Stats]{
 var remoteFetchTimes = prometheus.NewDesc("kafka_remote_log_manager_remote_log_reader_fetch_rate_and_time_seconds",
 	"Time to read records from remote storage or its cache.", nil, nil)
 
-var remoteProblemMetrics = []metric[[]problem.Problem]{
-	gauge("kvorum_remote_problems", "Problems of tiered storage that this broker reports to cluster health, without warnings.",
-		func(all []problem.Problem) int {
-			return len(slices.DeleteFunc(problem.Merge(all), func(p problem.Problem) bool { return !p.Fails() }))
-		}),
-}
+var remoteProblemMetric = gaugeFamily("kvorum_remote_problems", "Problems of tiered storage that this broker reports to cluster health, without warnings.")
 
 // tiering exports the metrics of tiered storage, if it is enabled. Only leaders report sizes, so that a sum over all brokers counts each partition once.
 func (c collector) tiering(out chan<- prometheus.Metric) {
@@ -118,7 +113,8 @@ func (c collector) tiering(out chan<- prometheus.Metric) {
 	collect(out, remoteServiceMetrics, c.b.remote.Stats())
 	collect(out, remoteReaderMetrics, c.b.remoteReader.Stats())
 	out <- c.b.remoteReader.FetchTimes().Metric(remoteFetchTimes)
-	collect(out, remoteProblemMetrics, c.b.tieringProblems())
+	failures := slices.DeleteFunc(problem.Merge(c.b.tieringProblems()), func(p problem.Problem) bool { return !p.Fails() })
+	remoteProblemMetric.emit(out, len(failures))
 	topics, writes, reads, now := map[string]*remoteTopic{}, c.b.remote.Counts(), c.b.remoteReader.Counts(), time.Now()
 	for _, p := range c.b.remote.Status() {
 		name := p.Partition.Topic

@@ -97,15 +97,8 @@ func remoteSegments(sorted []remotecore.Segment, from, to kafka.Offset) (selecte
 	return selected
 }
 
-var retentionHoldMetrics = []metric[*image.Image]{
-	gauge("kvorum_retention_held_topics", "Topics in the cluster whose retention and compaction are suspended after a recovery or a restore.",
-		func(im *image.Image) (n int) {
-			for range retentionhold.Topics(im, "") {
-				n++
-			}
-			return n
-		}),
-}
+var heldTopicsMetric = gaugeFamily("kvorum_retention_held_topics",
+	"Topics in the cluster whose retention and compaction are suspended after a recovery or a restore.")
 
 // retentionHoldProblems reports the held topics. It is a warning, because clients are not affected.
 func retentionHoldProblems(im *image.Image) []problem.Problem {

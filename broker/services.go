@@ -1,12 +1,10 @@
 package broker
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -286,10 +284,4 @@ func (b *Broker) closeDirs() error {
 		epoch = kafka.NoBrokerEpoch
 	}
 	return b.dirs.Close(epoch)
-}
-
-// sorted sorts directory IDs in place into the order used in a registration, and returns them.
-func sorted(ids []kafka.DirectoryID) []kafka.DirectoryID {
-	slices.SortFunc(ids, func(a, b kafka.DirectoryID) int { return bytes.Compare(a[:], b[:]) })
-	return ids
 }

@@ -159,7 +159,11 @@ func (b *Broker) tieringProblems() []problem.Problem {
 	if b.remote == nil {
 		return nil
 	}
-	return slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems(), b.backupProblems(), b.bucket.Problems())
+	all := slices.Concat(b.remote.Problems(), b.catalogs.Problems(), b.remoteReader.Problems())
+	if b.backup != nil {
+		all = append(all, b.backup.Problems()...)
+	}
+	return append(all, b.bucket.Problems()...)
 }
 
 // retainedTopics extends the holds and purges of deleted topics from the log directories to remote storage and the backup.

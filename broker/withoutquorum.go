@@ -126,10 +126,7 @@ func (b *Broker) ownRegistration(ctx context.Context) *incarnation.Registration 
 	}
 	var own *image.Broker
 	w := &imageWatch{func(im *image.Image) { own = im.Broker(kafka.BrokerID(b.cfg.Node.ID)) }}
-	if b.source.AddPublisher(ctx, w) != nil || b.source.RemovePublisher(ctx, w) != nil {
-		return nil
-	}
-	if own == nil {
+	if b.source.AddPublisher(ctx, w) != nil || b.source.RemovePublisher(ctx, w) != nil || own == nil {
 		return nil
 	}
 	return &incarnation.Registration{

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/redirect/core"
 	"kvorum/internal/kafka"
 )
@@ -18,7 +19,7 @@ const queryTimeout = 2 * time.Second
 func (r *Redirector) query(ctx context.Context, q *core.Query) {
 	states, err := r.requestMetadata(ctx, q)
 	r.locked(func(nowMs int64) { r.tracker.RecordResponse(states, nowMs) })
-	if r.observeNow(); err != nil {
+	if loop.Wake(r.wake); err != nil {
 		r.cfg.Logger.Debug("cannot request the current leaders from another broker", "broker", q.Peer.ID, "error", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/redirect/core"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -76,20 +77,13 @@ func (r *Redirector) RecordFetch(follower kafka.BrokerID, maxWait time.Duration)
 // PeersChanged must be called when the unreachable or the stopped peers change.
 func (r *Redirector) PeersChanged(stopped []kafka.BrokerID) {
 	r.locked(func(int64) { r.stopped = stopped })
-	r.observeNow()
+	loop.Wake(r.wake)
 }
 
 func (r *Redirector) locked(f func(nowMs int64)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f(r.steady.Ms(time.Now()))
-}
-
-func (r *Redirector) observeNow() {
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Run observes the broker until ctx is done.
@@ -117,10 +111,7 @@ func (r *Redirector) Run(ctx context.Context) {
 		if out.InDoubt || len(o.Unreachable) > len(o.Stopped) {
 			interval = faultInterval
 		}
-		select {
-		case <-time.After(interval):
-		case <-r.wake:
-		case <-ctx.Done():
+		if loop.Await(ctx, clock.System, r.wake, interval); ctx.Err() != nil {
 			return
 		}
 	}

@@ -44,21 +44,14 @@ type Leader struct {
 // the response.
 func (q *Quorum) LeaderOf(source kafka.Endpoint, resp *kmsg.FetchResponse, part *kmsg.FetchResponseTopicPartition) Leader {
 	l := Leader{ID: kafka.NodeID(part.CurrentLeader.LeaderID), Epoch: kafka.LeaderEpoch(part.CurrentLeader.LeaderEpoch)}
-	if l.Address = leaderEndpoint(source, resp.Brokers, l.ID); !l.Address.Known() {
+	if i := slices.IndexFunc(resp.Brokers, func(b kmsg.FetchResponseBroker) bool { return b.NodeID == int32(l.ID) }); i >= 0 {
+		l.Address = source // The endpoints in the response use the same listener as source.
+		l.Address.Host, l.Address.Port = resp.Brokers[i].Host, uint16(resp.Brokers[i].Port)
+	}
+	if !l.Address.Known() {
 		l.Address = q.Voters[l.ID]
 	}
 	return l
-}
-
-// leaderEndpoint returns the endpoint of node id from the endpoints in a response, or the zero value if the node is not listed. The endpoints use the
-// same listener as source.
-func leaderEndpoint(source kafka.Endpoint, brokers []kmsg.FetchResponseBroker, id kafka.NodeID) kafka.Endpoint {
-	i := slices.IndexFunc(brokers, func(b kmsg.FetchResponseBroker) bool { return b.NodeID == int32(id) })
-	if i < 0 {
-		return kafka.Endpoint{}
-	}
-	source.Host, source.Port = brokers[i].Host, uint16(brokers[i].Port)
-	return source
 }
 
 // NewFetch returns a Fetch request for the metadata log at offset 0 and epoch 0. No controller responds to it with records, because every leader's

@@ -109,9 +109,7 @@ func (c *Observer) appendFetched(nowMs int64, address kafka.Endpoint, part *kmsg
 		c.tailEnd, c.tailEpoch = v.EndOffset(), v.Epoch()
 		rest = after
 	}
-	if high := kafka.Offset(part.HighWatermark); high > c.high {
-		c.high = high
-	}
+	c.high = max(c.high, kafka.Offset(part.HighWatermark))
 	c.failing, c.dueMs = 0, nowMs
 	out.Store = c.committed()
 	if out.Store == nil && len(c.tail) >= maxTail {
