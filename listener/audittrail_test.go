@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -173,3 +174,31 @@ func TestDenialWithoutResponseIsAudited(t *testing.T) {
 		t.Errorf("%q", e.text())
 	}
 }
+
+// The connection can end in several ways once the client has the response.
+func TestFailedAuthenticationIsRecordedOnceIfTheClientLeavesImmediately(t *testing.T) {
+	const attempts = 200
+	to := new(countingTrail)
+	var closed sync.WaitGroup
+	closed.Add(attempts)
+	l := start(t, func(c *Config) {
+		c.Audit = NewAudit(slog.New(slog.DiscardHandler), false).WithTrail(to, nil)
+		c.Authenticate = func() Authenticator { return ackRequiredAuth{} }
+		c.Events.Closed = func(Peer, Reason) { closed.Done() }
+	}, nil)
+	for range attempts {
+		c := dial(t, l)
+		c.saslAuthenticate("", errcode.None)
+		c.Close()
+	}
+	if closed.Wait(); to.recorded.Load() != attempts {
+		t.Errorf("got %d events for %d attempts", to.recorded.Load(), attempts)
+	}
+}
+
+type countingTrail struct {
+	trail
+	recorded atomic.Int64
+}
+
+func (c *countingTrail) Record(AuditEvent) { c.recorded.Add(1) }

@@ -42,7 +42,7 @@ type conn struct {
 	authTimer *time.Timer            // closes the connection after AuthTimeout; nil on PLAINTEXT
 	mechanism atomic.Pointer[string] // authentication mechanism, once it is known
 	bare      atomic.Bool            // the next frame is a raw SASL token without a request header
-	refused   atomic.Pointer[error]  // authentication failure that the client has yet to acknowledge
+	refused   atomic.Pointer[error]  // authentication failure, which has been audited
 	principal atomic.Pointer[protocol.Principal]
 	clientID  atomic.Pointer[string] // from the latest request
 	active    atomic.Int64           // nanoseconds from opened to the latest response; relative, because the wall clock can jump
@@ -120,11 +120,14 @@ func (c *conn) endLogged(why Reason, err error) {
 	if c.reason.Load() != 0 {
 		return
 	}
-	if rejected := c.refused.Load(); rejected != nil && why.ByPeer() { // many clients disconnect without acknowledging the failure
+	rejected := c.refused.Load()
+	if rejected != nil && why.ByPeer() { // many clients disconnect without acknowledging the failure
 		why, err = AuthFailed, *rejected
 	}
 	c.end(why)
-	c.l.cfg.Audit.authFailed(c, why, err)
+	if rejected == nil {
+		c.l.cfg.Audit.authFailed(c, why, err)
+	}
 	if why == PeerClosed || why == Idle || why == SessionOver || why == Redirected {
 		c.l.cfg.Log.Debug("connection closed", "client", c.addr, "conn", c.id, "reason", why.String())
 		return

@@ -82,8 +82,9 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 	resp, login, err := c.session.auth.Step(ctx, r)
 	switch {
 	case err != nil:
+		c.refuse(err)
 	case login != nil && login.Refused != nil:
-		c.refused.Store(&login.Refused)
+		c.refuse(login.Refused)
 	case login != nil:
 		c.setPrincipal(&login.Principal)
 		c.session.open, c.session.ends = true, login.Expires
@@ -92,6 +93,13 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 		c.bare.Store(true)
 	}
 	return resp, err
+}
+
+// refuse records the first failure of an authentication before the client learns of it, because the client then decides how the connection ends.
+func (c *conn) refuse(err error) {
+	if c.refused.CompareAndSwap(nil, &err) {
+		c.l.cfg.Audit.authFailed(c, AuthFailed, err)
+	}
 }
 
 // rejectSASL responds to a SASL request on a listener that does not use SASL, as Apache Kafka does. If the connection were simply closed, the client
