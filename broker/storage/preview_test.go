@@ -87,3 +87,10 @@ func TestPreviewCleanupCountsRemoteSegments(t *testing.T) {
 		}
 	}
 }
+
+func TestPreviewCleanupOfALogWithoutFiles(t *testing.T) {
+	l := mustOpen(t, testOptions(t, pebblevfs.NewMem(), "/orders-3"))
+	if got, err := l.PreviewCleanup(nil, testNow); err != nil || got != (CleanupPreview{}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}

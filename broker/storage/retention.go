@@ -251,7 +251,7 @@ func (l *Log) sizeFrom(at kafka.Offset) (int64, error) {
 	all := *l.segments.Load()
 	first := floor(all, at)
 	size := sizeOf(all[first+1:])
-	if first < 0 {
+	if first < 0 || at >= l.LogEnd() { // An empty segment may have no file.
 		return size, nil
 	}
 	h, found, err := all[first].find(at)
