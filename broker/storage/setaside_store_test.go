@@ -18,6 +18,7 @@ import (
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/setaside"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/verify"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -215,11 +216,17 @@ func TestDeletedFileIsMissingUntilItReturnsOrItsCopyIsDeleted(t *testing.T) {
 			t.Fatalf("the expired copies are %+v, or the missing one counts as a copy of its records", expired)
 		}
 		wantMissing("after a removal and an expiry", 1)
-		mustSucceed(t, errors.Join(fsys.Rename("/moved", a.Path), s.Check()))
-		wantMissing("after the file's return", 0)
+		if d, err := verify.OpenLogDir(fsys, "/logs"); err != nil {
+			t.Fatal(err)
+		} else if found, err := d.Files(); err != nil || len(found) != 1 || found[0].File != a.Path {
+			t.Errorf("a verification finds %+v, %v", found, err)
+		}
+		mustSucceed(t, fsys.Rename("/moved", a.Path))
 		if data, err := s.Read(a, 0, 1<<20); err != nil || !bytes.Equal(data, all) {
 			t.Errorf("the returned file has other records: %v", err)
 		}
+		mustSucceed(t, s.Check())
+		wantMissing("after the file's return", 0)
 		mustSucceed(t, errors.Join(fsys.Remove(a.Path), s.Check(), s.Delete(a)))
 		wantMissing("after the deletion of the copy", 0)
 	}

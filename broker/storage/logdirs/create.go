@@ -203,5 +203,6 @@ func (d *Dirs) restoreDir(parent *directory, from, name string) error {
 		return err
 	}
 	_ = d.syncAfterRename(parent) // If a power loss brings back the old name, its description still applies.
+	d.forgetManifest(parent, from)
 	return nil
 }

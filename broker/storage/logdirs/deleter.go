@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync"
 
+	"kvorum/broker/storage"
 	"kvorum/internal/periodic"
 )
 
@@ -59,9 +60,13 @@ func (q *deleter) deleteDue() {
 	})
 	q.mu.Unlock()
 	for _, x := range due {
+		x.parent.journal.Expect(q.o.FS.PathBase(x.path), storage.ManifestExpectation{})
+	}
+	for _, x := range due {
 		if x.parent.offline() != nil {
 			continue // The next startup finds it again.
 		}
+		q.checkFsync(x.parent, x.parent.journal.Sync()) // Otherwise a crash during the removal would turn the rest into a stray.
 		// RemoveAll also accepts a plain file, and a path that was already deleted with its directory.
 		if err := q.o.FS.RemoveAll(x.path); err != nil {
 			q.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)

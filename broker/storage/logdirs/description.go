@@ -5,9 +5,11 @@ import (
 	"fmt"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/importer"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/bounded/jsondoc"
+	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
 
@@ -20,6 +22,8 @@ type closedLog struct {
 	path string
 	// flushed is true if the log must have a manifest, unless it is foreign and so awaits its import.
 	flushed, foreign bool
+	// expected is what the journal knows about the manifest. Only that of a retained log matters, because the log is deleted without it.
+	expected editlog.Position
 }
 
 // closed returns the directory of a log that has been closed or was never opened. e.mu must be held.
@@ -28,7 +32,7 @@ func (env *environment) closed(e *logEntry) closedLog {
 	if l := e.log.Load(); l != nil {
 		flushed = l.RecoveryPoint() > 0
 	}
-	return closedLog{env.o.FS, env.o.FS.PathJoin(e.parent.Path, e.name), flushed, e.foreign}
+	return closedLog{fs: env.o.FS, path: env.o.FS.PathJoin(e.parent.Path, e.name), flushed: flushed, foreign: e.foreign}
 }
 
 // removed returns the directory of a retained log or a stray. Its first description has given it a manifest.
@@ -42,7 +46,8 @@ func (c closedLog) manifest() (*manifest.Manifest, error) {
 		return nil, err
 	}
 	return importer.Load(importer.Source{
-		FS: c.fs, Dir: c.path, Names: names, Expected: storage.ManifestExpectation{Required: !c.foreign}, NewID: newManifestID(), Flushed: c.flushed,
+		FS: c.fs, Dir: c.path, Names: names, NewID: newManifestID(), Flushed: c.flushed,
+		Expected: storage.ManifestExpectation{Position: c.expected, FirstSegment: kafka.NoOffset, Required: !c.foreign},
 	})
 }
 
@@ -69,17 +74,17 @@ func (c closedLog) describe(name string, content any, sync bool) error {
 	return m.Sync()
 }
 
-// readDescription decodes the description of the directory at a path, and changes nothing if it has none. It returns an error if that is unknown.
-func readDescription(fs vfs.FS, path string, into any) error {
-	m, err := closedLog{fs: fs, path: path}.manifest()
+// readDescription decodes the description of the directory, and changes nothing if it has none. It returns an error if that is unknown.
+func (c closedLog) readDescription(into any) error {
+	m, err := c.manifest()
 	if err != nil {
 		return err
 	}
-	if text := m.Description(fs.PathBase(path)); text != "" {
+	if text := m.Description(c.fs.PathBase(c.path)); text != "" {
 		return jsondoc.Decode([]byte(text), into)
 	}
 	if origin, _ := m.Origin(); origin == manifest.Lost && m.Last().Sequence == 0 { // A stored origin comes with intact entries.
-		return fmt.Errorf("the manifest in %s is corrupt", path)
+		return fmt.Errorf("the manifest in %s is missing, corrupt or outdated", c.path)
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -141,9 +142,10 @@ func (r *Retained) writeMetadata(k *retainedEntry, name string, sync bool) error
 }
 
 // readRetained reads the description of a deleted directory. It returns nil if the log is not retained, and an error if that is unknown.
-func readRetained(fs vfs.FS, logDir, name string) (*retainedMetadata, error) {
+func readRetained(fs vfs.FS, j *journal.Journal, logDir, name string) (*retainedMetadata, error) {
 	var note retainedMetadata
-	if err := readDescription(fs, fs.PathJoin(logDir, name), &note); err != nil || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
+	c := closedLog{fs: fs, path: fs.PathJoin(logDir, name), expected: j.Expectation(name).Position}
+	if err := c.readDescription(&note); err != nil || note.TopicID.IsZero() || note.LeftMs <= 0 && !note.Promised {
 		return nil, err
 	}
 	return &note, nil
@@ -159,7 +161,7 @@ func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
 		if _, kind := parseDirName(name); kind != deleting {
 			continue
 		}
-		if note, _ := readRetained(fs, logDir, name); note != nil {
+		if note, _ := readRetained(fs, journal.New(fs, logDir), logDir, name); note != nil {
 			logs = append(logs, note.RetainedLog)
 		}
 	}
@@ -169,7 +171,7 @@ func RetainedIn(fs vfs.FS, logDir string) (logs []RetainedLog, _ error) {
 // load registers a deleted directory that was found at startup as a retained log, or schedules its deletion. If its description is unreadable,
 // a restored topic may rely on the log, so it becomes a stray.
 func (r *Retained) load(e *logEntry) error {
-	note, err := readRetained(r.o.FS, e.parent.Path, e.name)
+	note, err := readRetained(r.o.FS, e.parent.journal, e.parent.Path, e.name)
 	if err != nil {
 		r.o.Logger.Warn("cannot read the description of a retained log, renaming the log to a stray", "path", r.o.FS.PathJoin(e.parent.Path, e.name), "error", err)
 		return r.logs.Strays.addAtStartup(e, deletion.StrayUnknown)

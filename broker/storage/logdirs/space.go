@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -58,6 +59,10 @@ func RemoveDeleted(fs vfs.FS, path string, logger *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("lock log directory %s: %w", path, err)
 	}
+	j, err := journal.Read(fs, path)
+	if err != nil {
+		return errors.Join(err, lock.Close())
+	}
 	names, err := fs.List(path)
 	for _, name := range names {
 		if _, kind := parseDirName(name); kind != deleting {
@@ -65,7 +70,7 @@ func RemoveDeleted(fs vfs.FS, path string, logger *slog.Logger) error {
 		}
 		const remedy = "free other space or enlarge the disk; delete the directory only if the topic was not restored or another replica has its records"
 		dir := fs.PathJoin(path, name)
-		switch note, unreadable := readRetained(fs, path, name); {
+		switch note, unreadable := readRetained(fs, j, path, name); {
 		case unreadable != nil:
 			logger.Warn("cannot free the disk space of a deleted log whose description is unreadable", "path", dir, "error", unreadable, "remedy", remedy)
 		case !deletion.MayRemoveRetained(note != nil && note.Promised):

@@ -90,7 +90,7 @@ func (st *Strays) writeDescription(e *logEntry, name string) strayMetadata {
 func (st *Strays) load(e *logEntry) {
 	path := st.o.FS.PathJoin(e.parent.Path, e.name)
 	m := strayMetadata{Name: e.name}
-	if readDescription(st.o.FS, path, &m) != nil || m.Topic == "" {
+	if (closedLog{fs: st.o.FS, path: path}).readDescription(&m) != nil || m.Topic == "" {
 		m = strayMetadata{Name: e.name, Topic: e.partition.Topic, Reason: deletion.StrayUnknown, HighWatermark: kafka.NoOffset}
 		if info, err := st.o.FS.Stat(path); err == nil {
 			m.CreatedMs = info.ModTime().UnixMilli()

@@ -16,6 +16,7 @@ import (
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/broker/storage/verify"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 )
@@ -251,6 +252,25 @@ func TestRetainedLogWithACorruptDescriptionBecomesAStray(t *testing.T) {
 	mustSucceed(t, err, d.Close(1), vfs.Replace(mem, path, bytes.Replace(text, []byte("promised"), []byte("promiset"), 1)))
 	if d = mustOpenDirs(t, o); len(d.Retained.List()) != 0 || onlyStray(t, d).Stray.Reason != deletion.StrayUnknown {
 		t.Errorf("got the retained logs %+v", d.Retained.List())
+	}
+}
+
+func TestRetainedLogWithoutItsManifestBecomesAStray(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, mem, "/a")
+	d := mustOpenDirs(t, o)
+	appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+	d.Retained.maintain()
+	path := "/a/" + d.Retained.byID[retainedID{topicA, 0}].name + "/" + sidecar.Manifest.Name
+	mustSucceed(t, d.Close(1), mem.Remove(path), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
+	checked, err := verify.OpenLogDir(mem, "/a")
+	mustSucceed(t, err)
+	if found, err := checked.Files(); err != nil || len(found) != 1 || found[0].File != path {
+		t.Errorf("a verification finds %+v, %v", found, err)
+	}
+	if a := onlyStray(t, mustOpenDirs(t, o)); a.EndOffset != 5 {
+		t.Errorf("got the stray %+v", a)
 	}
 }
 

@@ -97,7 +97,7 @@ func (inv *inventory) settle(logDir, name string, s *settling) error {
 	}
 	id, ok, err := readTopicID(fs, path, recorded)
 	if !ok && kind == deleting {
-		if note, _ := readRetained(fs, logDir, name); note != nil { // Without a readable file, the ID is unknown.
+		if note, _ := readRetained(fs, inv.journal, logDir, name); note != nil { // Without a readable file, the ID is unknown.
 			id, ok, err = note.TopicID, true, nil
 		}
 	}

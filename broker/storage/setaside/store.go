@@ -159,6 +159,12 @@ func (s *Store) Read(a storage.SetAside, position, maxBytes int64) ([]byte, erro
 	if !exists {
 		return nil, fmt.Errorf("read %s: %w", a.Path, os.ErrNotExist)
 	}
+	if current.missing { // The file may have returned since the last Check.
+		var err error
+		if current, err = readHeader(s.fs, a.Path); err != nil {
+			return nil, err
+		}
+	}
 	f, err := s.fs.Open(a.Path)
 	if err != nil {
 		return nil, err

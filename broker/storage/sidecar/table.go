@@ -36,7 +36,7 @@ var (
 		Purpose: "The state of the log: its segments and their checksums, its start offset with the proofs, its legal gaps and its corrupt ranges. " +
 			"It also describes a retained log or a stray.",
 		IfLost: "The broker reads the batch headers, and writes a new manifest. If the offsets have a gap, the replica is incomplete, and is fetched again. " +
-			"A stray gets the reason `unknown`. A retained log becomes a stray if the file is corrupt, and is deleted if the file is missing.",
+			"A stray gets the reason `unknown`, and a retained log becomes such a stray.",
 		Others: Ignore,
 	})
 	ProducerHistory = define(File{

@@ -57,6 +57,12 @@ func (d *LogDir) Files() ([]Defect, error) {
 			v.found(name, 0, kafka.NoOffset, errors.New("the partition directory is missing"))
 		}
 	}
+	for _, id := range slices.Sorted(slices.Values(journal.Value{Journal: later, Key: sidecar.SetAsideCopies}.Names())) {
+		name := sidecar.SetAsideRecords.With(id)
+		if _, err := fs.Stat(fs.PathJoin(dir, name)); errors.Is(err, os.ErrNotExist) && !slices.Contains(names, name) {
+			v.found(name, 0, kafka.NoOffset, errors.New("file is missing"))
+		}
+	}
 	for _, name := range checkpoint.OffsetFiles {
 		_, err := checkpoint.LoadOffsets(fs, fs.PathJoin(dir, name), d.journal.File)
 		if err := v.foundIfCorrupt(name, err); err != nil {
@@ -77,18 +83,16 @@ func (d *LogDir) Files() ([]Defect, error) {
 // removedLog checks the manifest of a deleted or stray log, which has its description.
 func (d *LogDir) removedLog(v *verifier, name string) error {
 	removed, _, err := d.newVerifier(d.fs.PathJoin(d.path, name), 0)
-	if err != nil {
+	if err != nil || !isLost(removed.manifest) && removed.manifest.Description(name) != importer.CorruptDescription {
 		return err
 	}
-	if removed.stillTrue(isLost) {
-		v.found(d.fs.PathJoin(name, sidecar.Manifest.Name), 0, kafka.NoOffset, errLostManifest)
-	} else if removed.manifest.Description(name) == importer.CorruptDescription {
-		v.found(name, 0, kafka.NoOffset, errors.New("the file in which an earlier release has described the log is corrupt"))
+	later, err := journal.Read(d.fs, d.path) // A running broker drops the expectation before it removes the files.
+	if err == nil && later.Expectation(name) == d.journal.Expectation(name) {
+		v.found(d.fs.PathJoin(name, sidecar.Manifest.Name), 0, kafka.NoOffset,
+			errors.New("the description is missing or corrupt, which no scrub repairs: the broker keeps the log as a stray until you adopt or delete it"))
 	}
-	return nil
+	return err
 }
-
-var errLostManifest = errors.New("file is missing, corrupt or older than the journal expects")
 
 func isLost(m *manifest.Manifest) bool {
 	origin, _ := m.Origin()
@@ -104,7 +108,7 @@ func (d *LogDir) newVerifier(dir string, recoveryPoint kafka.Offset) (*verifier,
 	slices.Sort(names)
 	name := d.fs.PathBase(dir)
 	var expected manifest.Expectation
-	if _, listed := d.journal.Log(name); listed && !d.journal.Foreign {
+	if _, listed := d.journal.Log(name); (listed || strings.HasSuffix(name, "-delete")) && !d.journal.Foreign {
 		expected = d.journal.Expectation(name)
 	}
 	m, err := importer.Load(importer.Source{
@@ -156,7 +160,7 @@ func (v *verifier) partitionFiles(names []string) error {
 		}
 	}
 	if v.stillTrue(isLost) {
-		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errLostManifest)
+		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errors.New("file is missing, corrupt or older than the journal expects"))
 	}
 	for _, base := range v.manifest.All(manifest.Listed) {
 		name := logfile.Name(base, logfile.Log)

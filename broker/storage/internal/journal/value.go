@@ -34,11 +34,13 @@ func (v Value) Store(content any) error {
 	return v.Journal.File.Store(map[string]string{valueKey + string(v.Key): string(text)})
 }
 
+// Names returns the names of the rows in no particular order.
+func (v Value) Names() []string { return v.Journal.Keys(valueKey + string(v.Key.Row(""))) }
+
 // Rows implements sidecar.Rows.
 func (v Value) Rows() (rows []string) {
-	prefix := valueKey + string(v.Key.Row(""))
-	for _, name := range v.Journal.Keys(prefix) {
-		rows = append(rows, v.Journal.Get(prefix+name))
+	for _, name := range v.Names() {
+		rows = append(rows, v.Journal.Get(valueKey+string(v.Key.Row(name))))
 	}
 	return rows
 }
@@ -48,9 +50,9 @@ func (v Value) SetRows(rows map[string]string) error { return v.Journal.File.Sto
 
 // StoreRows durably replaces all rows, and sets the value itself to a time.
 func (v Value) StoreRows(rows map[string]string, ms int64) error {
-	entries, prefix := v.entries(rows), valueKey+string(v.Key.Row(""))
-	for _, name := range v.Journal.Keys(prefix) {
-		entries[prefix+name] = rows[name]
+	entries := v.entries(rows)
+	for _, name := range v.Names() {
+		entries[valueKey+string(v.Key.Row(name))] = rows[name]
 	}
 	entries[valueKey+string(v.Key)] = strconv.FormatInt(ms, 10)
 	return v.Journal.File.Store(entries)
