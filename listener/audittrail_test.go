@@ -186,9 +186,11 @@ func TestFailedAuthenticationIsRecordedOnceIfTheClientLeavesImmediately(t *testi
 		c.Authenticate = func() Authenticator { return ackRequiredAuth{} }
 		c.Events.Closed = func(Peer, Reason) { closed.Done() }
 	}, nil)
-	for range attempts {
+	for i := range int64(attempts) {
 		c := dial(t, l)
-		c.saslAuthenticate("", errcode.None)
+		if c.saslAuthenticate("", errcode.None); to.recorded.Load() <= i {
+			t.Fatalf("attempt %d has its response before its event", i)
+		}
 		c.Close()
 	}
 	if closed.Wait(); to.recorded.Load() != attempts {
