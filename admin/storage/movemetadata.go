@@ -192,7 +192,7 @@ func companions(dir string) ([]string, error) {
 	names, err := vfs.Default.List(dir)
 	return slices.DeleteFunc(names, func(name string) bool {
 		kind := sidecar.Find(name)
-		return (kind == nil || kind.Place != sidecar.InMetadataDir) && !logdirs.AwaitsImport(name)
+		return (kind == nil || !kind.InMetadataDir) && !logdirs.AwaitsImport(name)
 	}), err
 }
 

@@ -16,6 +16,9 @@ import (
 	"kvorum/metadatalog/nodedir"
 )
 
+// maxIncarnationBytes limits the memory that a corrupt file can use. It is far above the largest valid file.
+const maxIncarnationBytes = 64 << 10
+
 // IncarnationFiles maintains the file in each log directory that records which incarnation of this broker wrote the directory (incarnation.Record). It is
 // safe for concurrent use.
 type IncarnationFiles struct {
@@ -49,7 +52,7 @@ func ReadIncarnationFile(f *incarnation.Directory) {
 	if p, err := vfs.PlaceOf(vfs.Default, filepath.Join(f.Path, nodedir.MetaFile)); err == nil {
 		f.Place = incarnation.Place(p)
 	}
-	data, err := sidecar.Dir{FS: vfs.Default, Path: f.Path}.Read(sidecar.Incarnation)
+	data, err := vfs.ReadStart(vfs.Default, filepath.Join(f.Path, sidecar.Incarnation.Name), maxIncarnationBytes)
 	if errors.Is(err, iofs.ErrNotExist) {
 		return
 	}

@@ -39,9 +39,6 @@ func (d Dir) RemoveDurably(name string) error {
 	return d.Sync()
 }
 
-// Read returns the content of a file, up to its size limit.
-func (d Dir) Read(f *File) ([]byte, error) { return vfs.ReadStart(d.FS, d.At(f.Name), f.MaxBytes) }
-
 // Replace atomically and durably replaces the content of a file.
 func (d Dir) Replace(f *File, data []byte) error {
 	err := vfs.Replace(d.FS, d.At(f.Name), data)
