@@ -90,6 +90,16 @@ func TestOfflineAdvice(t *testing.T) {
 	}
 }
 
+func TestNoUncleanElectionIsAdvisedForAnUnacceptedLoss(t *testing.T) {
+	p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: []int32{1, 2, 3}}
+	h := &Report{Brokers: []int32{1, 2, 3}}
+	h.addReports([]nodeReport{{node: 1, problems: []problem.Problem{{Kind: problem.LossUnaccepted, Remedy: "accept", Partitions: []string{"orders-0"}}}}})
+	h.checkOffline(kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}, &outage{reported: h.takeElectionReports()})
+	if f := h.Findings; len(f) != 1 || f[0].Remedy != "accept" || f[0].Advice != nil || f[0].Runbook != "docs/operate/losses.md#accept-a-lost-tail" {
+		t.Errorf("got the findings %+v", f)
+	}
+}
+
 func TestNoUncleanElectionIsAdvisedAfterAFork(t *testing.T) {
 	p := kadm.PartitionDetail{Topic: "orders", Leader: -1, Replicas: []int32{1, 2, 3}, ISR: []int32{2}}
 	topics := kadm.TopicDetails{"orders": {Topic: "orders", Partitions: kadm.PartitionDetails{0: p}}}

@@ -18,7 +18,7 @@ import (
 
 // outage is what a health check knows about why partitions have no leader.
 type outage struct {
-	// reported are the active controller's explanations, of kind problem.AwaitingReplicas.
+	// reported are the active controller's explanations, of kind problem.AwaitingReplicas or problem.LossUnaccepted.
 	reported []Finding
 	// eligible has the ELR of each partition or, if that is empty, its last known ELR.
 	eligible map[topicpart.Key][]int32
@@ -45,10 +45,11 @@ type offlineGroup struct {
 // takeElectionReports removes the findings that explain offline partitions, and returns them.
 func (h *Report) takeElectionReports() (reports []Finding) {
 	h.Findings = slices.DeleteFunc(h.Findings, func(f Finding) bool {
-		if f.Kind == string(problem.AwaitingReplicas) {
+		explains := f.Kind == string(problem.AwaitingReplicas) || f.Kind == string(problem.LossUnaccepted)
+		if explains {
 			reports = append(reports, f)
 		}
-		return f.Kind == string(problem.AwaitingReplicas)
+		return explains
 	})
 	return reports
 }
@@ -164,6 +165,8 @@ func (h *Report) offlineFinding(g *offlineGroup, o *outage) Finding {
 		f.Remedy += ". No replica is reachable, so an election is impossible. If the data of every replica is lost, " +
 			"start the brokers with empty disks and check again"
 		f.Runbook = problem.BrokerDown.Runbook()
+	case f.Kind == string(problem.LossUnaccepted): // Accepting the loss elects the best replica, so an unclean election adds nothing.
+		f.Remedy = g.report.Remedy
 	default:
 		switch {
 		case g.unreported:

@@ -9,7 +9,7 @@ import (
 // lackingRedundancy lists the conditions of partitions that lack replicas, and of a node that still counts as in sync or as a voter, but could not
 // take over from another node.
 var lackingRedundancy = []problem.Kind{
-	problem.Offline, problem.AwaitingReplicas, problem.UnderMinISR, problem.AtMinISR, problem.UnderReplicated,
+	problem.Offline, problem.AwaitingReplicas, problem.LossUnaccepted, problem.UnderMinISR, problem.AtMinISR, problem.UnderReplicated,
 	problem.DiskStalled, problem.BrokerUnreachable, problem.LogCorrupt, problem.MetadataLogCorrupt, problem.MetadataDiverged, problem.ControllersDiverged,
 	problem.ControllerStorageLost, problem.ControllerRestored,
 }

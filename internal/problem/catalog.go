@@ -8,6 +8,7 @@ var catalog = map[Kind]entry{
 	// Partitions and disks
 	AwaitingReplicas:      fails("docs/operate/failover.md#offline-partitions"),
 	LogLost:               fails("docs/operate/runbooks.md#lost-log", Refetching),
+	LossUnaccepted:        fails("docs/operate/losses.md#accept-a-lost-tail"),
 	LossRecorded:          fails("docs/operate/losses.md#review-and-clear"),
 	RecordsSetAside:       fails("docs/operate/set-aside-records.md#list-export-and-delete"),
 	TruncationBlocked:     fails("docs/operate/set-aside-records.md#not-enough-disk-space"),

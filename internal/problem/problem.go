@@ -16,6 +16,8 @@ const (
 	AwaitingReplicas Kind = "awaiting-replicas"
 	// LogLost is a replica whose log is missing or shorter than the broker's own checkpoints.
 	LogLost Kind = "log-lost"
+	// LossUnaccepted is a partition without a leader whose best log lacks records, and for which no operator has accepted that loss.
+	LossUnaccepted Kind = "loss-unaccepted"
 	// LossRecorded is a known loss of committed records or audit events that no operator has cleared.
 	LossRecorded Kind = "loss-recorded"
 	// RecordsSetAside is a replica that truncated records which may have been committed, and retained a copy of them.

@@ -101,9 +101,10 @@ func (o leaderlessReason) problem(brokers []kafka.BrokerID) problem.Problem {
 		p.Summary = "no replica is known to hold every acknowledged record, and an operator has to request the election"
 		p.Remedy = "start as many of the replicas as possible, then request an unclean election"
 	case tailLost:
+		p.Kind = problem.LossUnaccepted
 		p.Summary = "the best log has lost records, so consumers would skip them, or a leader would give their offsets to other records"
 		p.Impact = "the partitions cannot be read or written until an operator accepts the loss"
-		p.Remedy = "see `kvorum cluster losses list`, restore the logs if a copy exists, and run `kvorum cluster losses accept`"
+		p.Remedy = "see `kvorum cluster losses list`, and restore the logs if a copy exists; otherwise run `kvorum cluster losses accept`"
 	}
 	return p
 }

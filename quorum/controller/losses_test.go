@@ -160,7 +160,8 @@ func TestElectionOfALogWithALostTail(t *testing.T) {
 func TestAcceptedLossIsElectedAndStaysRecordedUntilCleared(t *testing.T) {
 	s := newLostTails(t, nil, tailReport{40, &loss.Tail{Committed: 60}})
 	s.compare()
-	if all := AwaitingReplicas(s.in.Image, s.in.Settings, nil); len(all) != 1 || !strings.Contains(all[0].Remedy, "losses accept") {
+	if all := AwaitingReplicas(s.in.Image, s.in.Settings, nil); len(all) != 1 || all[0].Kind != "loss-unaccepted" ||
+		!strings.Contains(all[0].Remedy, "losses accept") {
 		t.Errorf("the outage is explained as %+v", all)
 	}
 	if _, code := s.alterLosses(loss.ClearSubject, losses.All(s.in.Image)); code != errcode.InvalidRequest {

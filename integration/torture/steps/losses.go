@@ -17,7 +17,7 @@ const UnexplainedLoss timeline.Check = "unexplained-loss"
 
 // attendLosses follows docs/operate/losses.md. It excuses nothing: the audit still requires every acknowledged record.
 func attendLosses(ctx context.Context, c *site.Cluster, h site.Health) error {
-	if !h.Mentions("loss-recorded") && !h.Mentions("awaiting-replicas") {
+	if !h.Mentions("loss-recorded") && !h.Mentions("loss-unaccepted") && !h.Mentions("awaiting-replicas") {
 		return nil
 	}
 	list := c.Run(ctx, "cluster losses list -o json")
