@@ -72,6 +72,8 @@ const (
 	AddController     Step = "let a new controller join the cluster, and add it"
 	ListStrays        Step = "list stray logs"
 	ListDeleted       Step = "list deleted topics"
+	FindDeleted       Step = "list deleted topics and stray logs"
+	AdoptStrays       Step = "list stray logs, and adopt a topic from them"
 	AcceptLoss        Step = "give a topic back though records may be missing"
 	EndTransactions   Step = "say what becomes of open transactions"
 	TakeName          Step = "name a topic otherwise, or replace the one that has the name"

@@ -350,7 +350,7 @@ func (k *retainedTopics) find(nameOrID string) (found *DeletedTopic, err error) 
 		return nil, fmt.Errorf("cannot tell whether deleted topic %s is retained: %w", nameOrID, err)
 	}
 	if found == nil {
-		return nil, advice.Errorf(advice.ListDeleted,
+		return nil, advice.Errorf(advice.FindDeleted,
 			"deleted topic %s not found on any broker: brokers retain a deleted topic for kvorum.topic.restore.window.ms, and only "+
 				"while they have enough disk space; with an authorizer, the principal also needs DESCRIBE_CONFIGS on the topic", nameOrID)
 	}
@@ -363,7 +363,7 @@ func (k *retainedTopics) restored(t *DeletedTopic, acceptLoss, dryRun bool) (*pr
 	topic := &protocol.RestoredTopic{Name: t.Name, TopicID: t.ID}
 	for i, logs := range t.logs {
 		if len(logs) == 0 {
-			return nil, fmt.Errorf("no broker retains a log of partition %d", i)
+			return nil, advice.Errorf(advice.AdoptStrays, "no broker retains a log of partition %d", i)
 		}
 		latest := slices.MaxFunc(logs, func(a, b retainedLog) int { // Earlier releases do not record a reassignment.
 			return cmp.Or(cmp.Compare(a.PartitionEpoch, b.PartitionEpoch), cmp.Compare(len(a.Removing), len(b.Removing)))

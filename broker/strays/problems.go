@@ -16,7 +16,7 @@ func (c *Collector) Problems() []problem.Problem {
 			Kind: problem.StrayLogs, Partitions: []string{a.TopicPartition().String()},
 			Summary: fmt.Sprintf("broker %d keeps stray logs that it cannot prove to be obsolete", c.cfg.Self),
 			Impact:  "the logs use disk space, and may contain records that no replica has",
-			Remedy:  "run `kvorum partitions strays list`, export the records that you need, and then delete the logs",
+			Remedy:  "run `kvorum partitions strays list`, export the records that you need or recreate a lost topic with `kvorum topic adopt`, then delete the logs",
 		}
 		prefix, leaderLacksPrefix := c.prefixOf(a.ID)
 		switch reason := a.Stray.Reason; {
@@ -26,7 +26,7 @@ func (c *Collector) Problems() []problem.Problem {
 		case !a.TopicID.IsZero() && im.Topic(a.TopicID) == nil && (reason == deletion.StrayUnassigned || reason == deletion.StrayUnknown):
 			p.Summary = fmt.Sprintf("broker %d keeps stray logs of topics that are not in the metadata", c.cfg.Self)
 			p.Impact = "consumers cannot read these records, and the logs use disk space"
-			p.Remedy = "if a quorum recovery lost the topic, run `kvorum topic adopt TOPIC`; if the topic was deleted, run " +
+			p.Remedy = "to recover a topic that a quorum recovery lost or that was deleted by mistake, run `kvorum topic adopt TOPIC`; otherwise run " +
 				"`kvorum partitions strays delete --topics TOPIC`"
 		}
 		all = append(all, p)

@@ -43,7 +43,8 @@ func TestRestoreDeletedTopic(t *testing.T) {
 		t.Errorf("records %q", text)
 	}
 	do("123456789", "topic describe orders")
-	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exit.Failure || !strings.Contains(r.stderr, "topic deleted") {
+	if r := kvorum(t, "topic", "restore", "orders", "-b", broker); r.code != exit.Failure || !strings.Contains(r.stderr, "topic deleted") ||
+		!strings.Contains(r.stderr, "partitions strays list") || !strings.Contains(r.stderr, "topic adopt") {
 		t.Errorf("restored twice: %+v", r)
 	}
 	if text := do("readers", "group describe readers -o json"); text != committed {

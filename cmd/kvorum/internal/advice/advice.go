@@ -66,6 +66,8 @@ var commands = map[advice.Step]string{
 	advice.AddController:     "format it with `kvorum storage format --no-initial-controllers`",
 	advice.ListStrays:        "`kvorum partitions strays list` shows the topic IDs of the stray logs, and `strays export` prints their records",
 	advice.ListDeleted:       "list the restorable topics with `kvorum topic deleted`",
+	advice.FindDeleted:       "list the restorable topics with `kvorum topic deleted`; " + adoptStrays,
+	advice.AdoptStrays:       adoptStrays,
 	advice.AcceptLoss:        "use --accept-loss",
 	advice.EndTransactions:   "use --transactions commit or --transactions abort",
 	advice.TakeName:          "use --as to choose another name, or --replace to delete the existing topic",
@@ -174,3 +176,5 @@ func Unhealthy(err error) error {
 	}
 	return errors.Join(lines...)
 }
+
+const adoptStrays = "a retained log with a corrupt manifest becomes a stray log, so check `kvorum partitions strays list` and use `kvorum topic adopt`"

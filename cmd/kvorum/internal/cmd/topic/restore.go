@@ -15,6 +15,7 @@ import (
 	"kvorum/cmd/kvorum/internal/connect"
 	"kvorum/cmd/kvorum/internal/exit"
 	"kvorum/cmd/kvorum/internal/output"
+	"kvorum/internal/plural"
 )
 
 func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
@@ -48,10 +49,10 @@ func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
 func deletedRow(t *undelete.DeletedTopic) []string {
 	var notes []string
 	if len(t.Incomplete) > 0 {
-		notes = append(notes, fmt.Sprintf("records may be missing in %d partitions", len(t.Incomplete)))
+		notes = append(notes, "records may be missing in "+plural.Count(len(t.Incomplete), "partition"))
 	}
 	if len(t.Transactions) > 0 {
-		notes = append(notes, fmt.Sprintf("transactions were open in %d partitions", len(t.Transactions)))
+		notes = append(notes, "transactions were open in "+plural.Count(len(t.Transactions), "partition"))
 	}
 	left := (time.Duration(t.LeftMs) * time.Millisecond).Round(time.Second)
 	return []string{t.Name, t.ID.String(), fmt.Sprint(t.Partitions), output.Bytes(t.Bytes), left.String(), strings.Join(notes, ", ")}
