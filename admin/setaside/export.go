@@ -31,7 +31,7 @@ func Copy(ctx context.Context, c connection.Cluster, a Entry, to io.Writer) erro
 			err = fmt.Errorf("%s is incomplete: it has %d of %d bytes: %w", a.Path, position, a.Bytes, io.ErrUnexpectedEOF)
 		}
 		if err != nil {
-			return fmt.Errorf("read set-aside records %s from broker %d: %w", a.ID, a.Broker, err)
+			return fmt.Errorf("read %s from broker %d: %w", a.label(), a.Broker, err)
 		}
 		if _, err := to.Write(resp.Data); err != nil {
 			return err

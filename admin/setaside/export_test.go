@@ -1,6 +1,8 @@
 package setaside
 
 import (
+	"encoding/json"
+	"errors"
 	"slices"
 	"testing"
 
@@ -36,5 +38,15 @@ func TestExportSkipsOnlyTheCorruptBatch(t *testing.T) {
 		if err := s.Close(); !slices.Equal(got, c.want) || (err != nil) != (c.flipped != nil) {
 			t.Errorf("%s: got the batches at %v, error %v", name, got, err)
 		}
+	}
+}
+
+func TestErrorsCallAStrayAStrayLog(t *testing.T) {
+	var copied, stray Entry
+	if err := errors.Join(json.Unmarshal([]byte(`{"id":"1"}`), &copied), json.Unmarshal([]byte(`{"id":"2","stray":{}}`), &stray)); err != nil {
+		t.Fatal(err)
+	}
+	if copied.label() != "set-aside records 1" || stray.label() != "stray log 2" {
+		t.Errorf("got the labels %q and %q", copied.label(), stray.label())
 	}
 }

@@ -79,7 +79,15 @@ func (l Listing) WithID(id string) ([]Entry, error) {
 // Delete permanently deletes a copy that List returned. It requires DELETE on the topic.
 func Delete(ctx context.Context, c connection.Cluster, a Entry) error {
 	if _, err := conn.RequestSetAside(ctx, conn.Of(c), a.address, a.ID, protocol.SetAsideQuery{Action: protocol.DeleteSetAside, ID: a.ID}); err != nil {
-		return fmt.Errorf("delete set-aside records %s on broker %d: %w", a.ID, a.Broker, err)
+		return fmt.Errorf("delete %s on broker %d: %w", a.label(), a.Broker, err)
 	}
 	return nil
+}
+
+// label names the entry in errors.
+func (a Entry) label() string {
+	if a.Stray != nil {
+		return "stray log " + a.ID
+	}
+	return "set-aside records " + a.ID
 }
