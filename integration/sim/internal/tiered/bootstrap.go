@@ -103,8 +103,8 @@ func (b leaderLink) Do(_ context.Context, req kmsg.Request) (kmsg.Response, erro
 		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: req.Topics[0].Topic, Partitions: p}}}, nil
 	case *kmsg.OffsetForLeaderEpochRequest:
 		end := leader.epochEnd(kafka.LeaderEpoch(req.Topics[0].Partitions[0].LeaderEpoch))
-		p := []kmsg.OffsetForLeaderEpochResponseTopicPartition{{EndOffset: int64(end.Offset), LeaderEpoch: int32(end.Epoch)}}
-		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{Partitions: p}}}, nil
+		p := []kmsg.OffsetForLeaderEpochResponseTopicPartition{{Partition: int32(partition.Partition), EndOffset: int64(end.Offset), LeaderEpoch: int32(end.Epoch)}}
+		return &kmsg.OffsetForLeaderEpochResponse{Topics: []kmsg.OffsetForLeaderEpochResponseTopic{{Topic: partition.Topic, Partitions: p}}}, nil
 	case *kmsg.FetchRequest:
 		p := []kmsg.FetchResponseTopicPartition{leader.checkPosition(b.id, &req.Topics[0].Partitions[0])}
 		return &kmsg.FetchResponse{Version: req.MaxVersion(), Topics: []kmsg.FetchResponseTopic{{Partitions: p}}}, nil
