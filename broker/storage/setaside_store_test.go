@@ -232,6 +232,34 @@ func TestDeletedFileIsMissingUntilItReturnsOrItsCopyIsDeleted(t *testing.T) {
 	}
 }
 
+// fullRows is the list of a log directory whose disk can be full.
+type fullRows struct {
+	journal.Value
+	full bool
+}
+
+func (f *fullRows) SetRows(rows map[string]string) error {
+	if f.full {
+		return syscall.ENOSPC
+	}
+	return f.Value.SetRows(rows)
+}
+
+func TestCopyThatIsDeletedOnAFullDiskIsNotMissingLater(t *testing.T) {
+	fsys := pebblevfs.NewMem()
+	l, _ := logWithSegments(t, fsys)
+	s, list := setaside.NewStore(fsys), &fullRows{Value: journal.Value{Journal: journal.New(fsys, "/logs"), Key: sidecar.SetAsideCopies}}
+	mustSucceed(t, s.Restore("/logs", journal.Value{Journal: list.Journal}, list))
+	a := mustSetAside(t, s, l, 0, true, testNow)
+	if list.full = true; !errors.Is(s.Delete(a), syscall.ENOSPC) {
+		t.Error("the deletion does not report the full disk")
+	}
+	list.full = false
+	if mustSucceed(t, s.Check()); len(loadSetAside(t, fsys).Missing()) > 0 {
+		t.Error("the deleted copy counts as missing")
+	}
+}
+
 // hangingRows is the list of a log directory whose disk hangs.
 type hangingRows struct{ entered, released chan struct{} }
 

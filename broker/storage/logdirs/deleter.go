@@ -66,7 +66,9 @@ func (q *deleter) deleteDue() {
 		if x.parent.offline() != nil {
 			continue // The next startup finds it again.
 		}
-		q.checkFsync(x.parent, x.parent.journal.Sync()) // Otherwise a crash during the removal would turn the rest into a stray.
+		if _, kind := parseDirName(q.o.FS.PathBase(x.path)); kind == deleting { // Otherwise a crash during the removal would turn the rest into a stray.
+			q.checkFsync(x.parent, x.parent.journal.Sync())
+		}
 		// RemoveAll also accepts a plain file, and a path that was already deleted with its directory.
 		if err := q.o.FS.RemoveAll(x.path); err != nil {
 			q.o.Logger.Error("cannot remove deleted files, will retry at the next startup", "path", x.path, "error", err)

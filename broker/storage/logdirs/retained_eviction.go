@@ -56,6 +56,7 @@ func (r *Retained) needsSync(k *retainedEntry, now int64) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	saved := k.Synced && k.promised == k.promiseSaved && now-k.persistedMs < aging.ScaleMs(retainedPersistMs)
+	saved = saved && k.parent.journal.Expectation(k.name).Sequence > 0 // An import or a crash can leave the journal without it.
 	return !saved && (r.nowMs()-now < retainedSyncBudgetMs || now < k.heldUntilMs)
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
+	"kvorum/broker/storage/internal/editlog"
 	"kvorum/broker/storage/internal/journal"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -76,6 +78,9 @@ func RemoveDeleted(fs vfs.FS, path string, logger *slog.Logger) error {
 		case !deletion.MayRemoveRetained(note != nil && note.Promised):
 			logger.Warn("cannot free the disk space of a deleted log that is held for a restore", "path", dir, "remedy", remedy)
 		default:
+			if j.Expect(name, storage.ManifestExpectation{}); j.Condition == editlog.Intact && !j.Foreign { // Any other journal is evidence for the next start.
+				_ = j.Sync() // Without it, a crash during the removal turns the rest into a stray.
+			}
 			err = errors.Join(err, fs.RemoveAll(dir))
 		}
 	}

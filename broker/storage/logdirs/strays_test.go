@@ -5,11 +5,13 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
@@ -271,6 +273,28 @@ func TestRetainedLogWithoutItsManifestBecomesAStray(t *testing.T) {
 	}
 	if a := onlyStray(t, mustOpenDirs(t, o)); a.EndOffset != 5 {
 		t.Errorf("got the stray %+v", a)
+	}
+}
+
+func TestInterruptedRemovalOfARetainedLogLeavesNoStray(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	o := dirsOptions(t, mem, "/a")
+	d := mustOpenDirs(t, o)
+	appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
+	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+	d.Retained.maintain()
+	mustSucceed(t, d.Close(1))
+	interrupted := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRemoveAll {
+			return errors.Join(mem.Remove(op.Path+"/"+sidecar.Manifest.Name), syscall.EIO)
+		}
+		return nil
+	}))
+	if err := RemoveDeleted(interrupted, "/a", slog.New(slog.DiscardHandler)); !errors.Is(err, syscall.EIO) {
+		t.Fatal(err)
+	}
+	if all := mustOpenDirs(t, o).Strays.List(); len(all) > 0 {
+		t.Errorf("got the strays %+v", all)
 	}
 }
 

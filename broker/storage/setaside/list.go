@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -21,6 +22,8 @@ type saved struct {
 	list sidecar.Rows // nil if the directory is not listed
 	// mu serializes the changes of the list with the removal of files, and is acquired before Store.mu. A disk that hangs must not block the others.
 	mu sync.Mutex
+	// unsaved has the rows of a failed write, which the next one repeats.
+	unsaved map[string]string
 }
 
 // Restore applies the values in the journal of a log directory to the copies that Load has found there, and keeps the values up to date from then on.
@@ -29,7 +32,7 @@ func (s *Store) Restore(logDir string, savedAges sidecar.Value, list sidecar.Row
 	err := savedAges.Load(&ages)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.dirs[filepath.Clean(logDir)] = &saved{ages: savedAges, list: list}
+	s.dirs[filepath.Clean(logDir)] = &saved{ages: savedAges, list: list, unsaved: map[string]string{}}
 	for path, a := range s.copies {
 		if ms, ok := ages[a.ID]; ok && s.fs.PathDir(path) == filepath.Clean(logDir) {
 			a.ageMs = ms
@@ -68,10 +71,18 @@ func (dir *saved) add(copies ...storage.SetAside) error {
 }
 
 func (dir *saved) set(rows map[string]string) error {
-	if dir.list == nil || len(rows) == 0 {
+	if dir.list == nil {
 		return nil
 	}
-	return dir.list.SetRows(rows)
+	maps.Copy(dir.unsaved, rows)
+	if len(dir.unsaved) == 0 {
+		return nil
+	}
+	err := dir.list.SetRows(dir.unsaved)
+	if err == nil {
+		clear(dir.unsaved)
+	}
+	return err
 }
 
 // Check finds the files that have disappeared or returned, forgets the unreadable ones that an operator has removed, and lists all copies.

@@ -200,11 +200,10 @@ func (s *Store) deleteIf(path string, condition func(stored) bool) error {
 	if !found {
 		return nil
 	}
-	unlisted := map[string]string{a.ID: ""}
-	_ = dir.set(unlisted) // On a full disk, the second attempt has the file's space.
+	_ = dir.set(map[string]string{a.ID: ""}) // On a full disk, the second attempt has the file's space.
 	if err := s.fs.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		s.put(a)
 		return err
 	}
-	return errors.Join(vfs.SyncDir(s.fs, s.fs.PathDir(path)), dir.set(unlisted))
+	return errors.Join(vfs.SyncDir(s.fs, s.fs.PathDir(path)), dir.set(nil))
 }

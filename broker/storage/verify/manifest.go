@@ -87,7 +87,7 @@ func (d *LogDir) removedLog(v *verifier, name string) error {
 		return err
 	}
 	later, err := journal.Read(d.fs, d.path) // A running broker drops the expectation before it removes the files.
-	if err == nil && later.Expectation(name) == d.journal.Expectation(name) {
+	if _, gone := d.fs.Stat(removed.dir); err == nil && gone == nil && later.Expectation(name) == d.journal.Expectation(name) {
 		v.found(d.fs.PathJoin(name, sidecar.Manifest.Name), 0, kafka.NoOffset,
 			errors.New("the description is missing or corrupt, which no scrub repairs: the broker keeps the log as a stray until you adopt or delete it"))
 	}
