@@ -42,12 +42,6 @@ func (p *Partition) LostTail(recorded bool) (_ *loss.Tail, unflushed bool) {
 	return p.owner.ledger.ReportTail(p.ledgerKey(), recorded), p.Log().Config().FlushMessages != 1
 }
 
-// AwaitsCopy implements logdirs.Metadata.AwaitsCopy.
-func (ps *Partitions) AwaitsCopy(topic kafka.TopicID, id kafka.PartitionID) bool {
-	t := ps.ledger.ReportTail(statetable.Partition{Topic: topic, Partition: id}, false)
-	return t != nil && t.Manifest.ID != 0
-}
-
 // observeTail shows a state of the partition to the ledger.
 func (p *Partition) observeTail(state *image.Partition) {
 	_, incomplete := p.Log().Gap()

@@ -69,6 +69,11 @@ func (ps *Partitions) reportISRs(ctx context.Context) {
 	})
 }
 
+// reportDirectories sends directory assignments until the controllers have accepted them.
+func (ps *Partitions) reportDirectories(ctx context.Context) {
+	ps.report(ctx, ps.dirAssignments.wake, ps.sendDirectories)
+}
+
 // report calls send on every wakeup, and retries after a delay if send fails.
 func (ps *Partitions) report(ctx context.Context, wake chan struct{}, send func(context.Context) bool) {
 	for {

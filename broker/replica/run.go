@@ -12,8 +12,8 @@ import (
 // when ctx is done and all its goroutines have exited.
 func (ps *Partitions) Run(ctx context.Context) {
 	loop.RunAll(ctx,
-		ps.reportISRs, ps.watchLag, ps.watchSlowFollowers, ps.fetchers.Run, ps.openCold, ps.rebuilder.RunMoves, ps.repairer.Run, ps.runRepairs,
-		ps.truncationGuard.Run, ps.runLosses, func(ctx context.Context) { ps.report(ctx, ps.dirAssignments.wake, ps.sendDirectories) },
+		ps.reportISRs, ps.reportDirectories, ps.watchLag, ps.watchSlowFollowers, ps.fetchers.Run, ps.openCold,
+		ps.rebuilder.RunMoves, ps.repairer.Run, ps.runRepairs, ps.truncationGuard.Run, ps.runLosses,
 		func(ctx context.Context) { ps.ledger.Run(ctx, ps.controller.Do, ps.clock) },
 	)
 	_ = ps.truncationGuard.Check() // It lists the copies that the fetchers have made last. After a failure, the next start lists them.

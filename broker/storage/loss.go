@@ -74,7 +74,7 @@ func (l *Log) IntactEnd() (kafka.EpochOffset, []kafka.EpochStart) {
 	return kafka.EpochOffset{Epoch: l.epochs.At(gap - 1), Offset: gap}, epochs
 }
 
-// OpenedManifest returns the last edit that the manifest had before Open changed it. Its sequence number is 0 if Open found a loss in a log of full length.
+// OpenedManifest returns the last edit that the manifest had before Open changed it.
 func (l *Log) OpenedManifest() loss.ManifestEdit {
 	return loss.ManifestEdit{ID: uint64(l.dir.opened.ID), Sequence: l.dir.opened.Sequence}
 }

@@ -29,8 +29,6 @@ func (l *loader) verify() error {
 	// Above a stale recovery point, recovery would trust new records that were never flushed.
 	if l.LogEnd() < o.RecoveryPoint {
 		return l.owner.LowerRecoveryPoint(l.RecoveryPoint())
-	} else if l.loss != nil { // The end offset does not show this loss, so the log must not pass for an intact copy of itself.
-		l.dir.opened.Sequence = 0
 	}
 	return nil
 }

@@ -180,49 +180,6 @@ func TestDirectoryThatIsPutBackEndsTheLoss(t *testing.T) {
 	}
 }
 
-// copyLog replaces the directory of a partition with a copy while the node is stopped, and then removes files from the node's directory.
-func (c *lossCluster) copyLog(from, to, name string, remove ...string) {
-	c.t.Helper()
-	c.Stop(1)
-	err := errors.Join(os.RemoveAll(filepath.Join(to, name)), os.CopyFS(filepath.Join(to, name), os.DirFS(filepath.Join(from, name))))
-	for _, file := range remove {
-		err = errors.Join(err, os.Remove(filepath.Join(c.dir, name, file)))
-	}
-	if err := errors.Join(err, c.Start(c.t.Context(), 1)); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-func TestOnlyTheLatestCopyEndsTheLossOfASegment(t *testing.T) {
-	t.Parallel()
-	for _, older := range []bool{false, true} {
-		c, first, latest := startLossCluster(t), t.TempDir(), t.TempDir()
-		done(t, "topic", "create", "orders", "--partitions", "1", "-c", "segment.ms=1", "-b", c.Bootstrap)
-		c.produceSegments("orders")
-		c.copyLog(c.dir, first, "orders-0")
-		done(t, "topic", "trim", "orders", "--offset", "1", "--yes", "-b", c.Bootstrap)
-		const last = "00000000000000000004"
-		c.copyLog(c.dir, latest, "orders-0", last+".log", last+".index", last+".timeindex")
-		c.await("orders-0 unaccepted-tail 4 to at least 4")
-		c.restart()
-		c.await("orders-0 unaccepted-tail 4 to at least 4")
-		if older {
-			c.copyLog(first, c.dir, "orders-0")
-			c.await("orders-0 unaccepted-tail 5 and later")
-			c.restart()
-			c.await("orders-0 unaccepted-tail 5 and later")
-			continue
-		}
-		c.copyLog(latest, c.dir, "orders-0")
-		c.await()
-		c.restart()
-		c.await()
-		if got := done(t, "topic", "consume", "orders", "-o", ":end", "-f", "%o", "-b", c.Bootstrap); got != "1234" || c.produce("orders", 1) != 5 {
-			t.Errorf("the restored log has the offsets %s, or does not continue after them", got)
-		}
-	}
-}
-
 func TestOlderCopyWithTheSameEndDoesNotEndTheLoss(t *testing.T) {
 	t.Parallel()
 	c, backup := startLossCluster(t), t.TempDir()

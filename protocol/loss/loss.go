@@ -162,7 +162,7 @@ type Tail struct {
 	Committed kafka.Offset `json:"committed"`
 	// Flushed is an offset up to which the log was flushed, or kafka.NoOffset if the checkpoints are lost too.
 	Flushed kafka.Offset `json:"flushed"`
-	// Manifest is the last edit of the log's manifest if the loss was found after a clean shutdown, at which the log ended at Flushed. Otherwise it is
+	// Manifest is the last edit of the log's manifest if its directory went missing after a clean shutdown, at which the log ended at Flushed. Otherwise it is
 	// zero. Log reports omit it.
 	Manifest ManifestEdit `json:"manifest,omitzero"`
 }

@@ -58,7 +58,6 @@ func (*testMetadata) ProducerReset(kafka.TopicID, kafka.PartitionID) kafka.Produ
 	return kafka.ProducerReset{}
 }
 func (*testMetadata) EverMirrored(kafka.TopicID, kafka.PartitionID) bool { return false }
-func (*testMetadata) AwaitsCopy(kafka.TopicID, kafka.PartitionID) bool   { return false }
 func (*testMetadata) AwaitPublished(context.Context)                     {}
 func (m *testMetadata) ConfigCurrent() bool                              { return m.current() }
 func (m *testMetadata) Confirm(ctx context.Context) (deletion.Confirmation, error) {

@@ -68,8 +68,6 @@ type Metadata interface {
 	// ProducerReset and EverMirrored implement the methods of storage.Owner for each log.
 	ProducerReset(kafka.TopicID, kafka.PartitionID) kafka.ProducerReset
 	EverMirrored(kafka.TopicID, kafka.PartitionID) bool
-	// AwaitsCopy reports whether a replica has a loss that a copy of its directory from the last clean shutdown would end.
-	AwaitsCopy(kafka.TopicID, kafka.PartitionID) bool
 	// AwaitPublished blocks until Options.Config knows the topics or ctx ends. Run opens no log before that, because a log that
 	// Apache Kafka has tiered cannot always be recognized by its files.
 	AwaitPublished(ctx context.Context)
@@ -350,9 +348,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 		d.dropTopicIDs(e.parent, e)
 	}
 	options := d.logOptions(e, id, d.o.Config(e.partition.Topic))
-	if d.o.Metadata != nil && d.o.Metadata.AwaitsCopy(id, e.partition.Partition) {
-		options.Manifest.ID, options.Manifest.Sequence = 0, 0 // The copy lacks the edits since the loss, so the ledger checks its position instead.
-	}
+	options.Manifest = e.expectation(id)
 	options.Cleaned = d.Cleaner.cleaned(e)
 	l, err := storage.Open(options)
 	if err != nil {

@@ -29,9 +29,15 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 	}
 	dir.absent = map[kafka.TopicPartition]*loss.Tail{}
 	for p, hw := range high {
-		dir.absent[p] = tailOf(dir.clean, hw, recovery[p], dir.journal.Expectation(p.String()))
+		dir.absent[p] = tailOf(dir.clean, hw, recovery[p])
 	}
 	deleteNamed(dir.absent, names)
+	for p, tail := range dir.absent {
+		if dir.clean && recovery[p] > 0 { // A lost checkpoint also gives 0.
+			x := dir.journal.Expectation(p.String())
+			tail.Manifest = loss.ManifestEdit{ID: uint64(x.ID), Sequence: x.Sequence}
+		}
+	}
 	if dir.clean { // Every log was flushed, and another program may have replaced logs since the topic IDs were recorded.
 		names = nil
 	}
@@ -41,11 +47,9 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 }
 
 // tailOf returns the evidence that the checkpoints give about a lost log. It returns nil if they prove that the log was empty. high may be kafka.NoOffset.
-func tailOf(clean bool, high, recovery kafka.Offset, x storage.ManifestExpectation) *loss.Tail {
+func tailOf(clean bool, high, recovery kafka.Offset) *loss.Tail {
 	if clean && high == 0 && recovery == 0 {
 		return nil
-	} else if clean && recovery > 0 { // A lost checkpoint also gives 0.
-		return &loss.Tail{Committed: max(high, 0), Flushed: recovery, Manifest: loss.ManifestEdit{ID: uint64(x.ID), Sequence: x.Sequence}}
 	}
 	return &loss.Tail{Committed: max(high, 0), Flushed: recovery}
 }
@@ -93,7 +97,10 @@ func (d *Dirs) refreshCheckpoints(dir *directory) {
 // reads the file only if the inventory does, so it is cheap enough to call for every log at startup.
 func (d *Dirs) OfAnotherTopic(s Stored, topic kafka.TopicID) bool {
 	for _, dir := range d.dirs {
-		if e, ok := dir.inventory.get(s.Partition); ok && dir.ID == s.Directory && !s.Future && !e.Topic.IsZero() && e.Topic != topic {
+		if dir.ID != s.Directory || s.Future {
+			continue
+		}
+		if e, ok := dir.inventory.get(s.Partition); ok && !e.Topic.IsZero() && e.Topic != topic {
 			id, err := d.TopicIDOf(s)
 			return err == nil && id == e.Topic
 		}
@@ -136,7 +143,8 @@ func (d *Dirs) verifyOpened(e *logEntry, l *storage.Log) {
 	}
 	if e.killed && l.Loss() == nil && d.replaced(e.parent, l) {
 		l.SuspectLoss("another program replaced or modified the files after the broker was killed")
-	} else if l.Loss() == nil && e.lostWithWAL() && l.Config().FlushMessages == 1 {
+	}
+	if l.Loss() == nil && e.lostWithWAL() && l.Config().FlushMessages == 1 {
 		l.SuspectLoss("the write-ahead log was corrupt after a power loss")
 	}
 	e.killed = false
@@ -202,10 +210,11 @@ func (d *Dirs) Forget(p kafka.TopicPartition) {
 }
 
 func (d *Dirs) forgetIn(dir *directory, p kafka.TopicPartition) {
-	if dir.offline() == nil {
-		dir.inventory.remove(p)
-		d.forgetManifest(dir, p.String())
+	if dir.offline() != nil {
+		return
 	}
+	dir.inventory.remove(p)
+	d.forgetManifest(dir, p.String())
 }
 
 // ForgetUnless calls Forget for every partition in the inventories that is not assigned to this broker.

@@ -116,19 +116,6 @@ func TestMissingLastSegmentsAreALoss(t *testing.T) {
 	}
 }
 
-// The ledger ends a loss if a log has the manifest and the end offset of the evidence, which this log would have without any copy.
-func TestLossInALogOfFullLengthDoesNotRefuteItself(t *testing.T) {
-	w := newWatched(t)
-	w.must(w.log().Roll(0))
-	w.stop(true)
-	w.removeSegments(40)
-	w.start()
-	l := w.log()
-	if len(w.losses) != 1 || l.LogEnd() != 40 || l.OpenedManifest().Sequence >= w.losses[0].Tail.Manifest.Sequence {
-		t.Errorf("got the losses %+v, the log end %d and the manifest %+v", w.losses, l.LogEnd(), l.OpenedManifest())
-	}
-}
-
 // A restore puts the replica in the ISR, so an earlier unclean registration of the broker does not cover its loss.
 func TestLossOfARestoredLogNeedsANewRegistration(t *testing.T) {
 	w := newWatched(t)

@@ -9,13 +9,12 @@ import (
 
 // logOptions returns the options for the log of e.
 func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogConfig) storage.Options {
-	x := e.expectation(topic)
 	o := storage.Options{
 		Partition: e.partition, TopicID: topic, Dir: d.o.FS.PathJoin(e.parent.Path, e.name), Files: d.files, Config: config,
 		LogStart: e.start, HasLogStart: e.hasStart, RecoveryPoint: e.recovery, Clean: e.clean,
 		ProducerExpirationMs: d.tuning.Load().ProducerExpirationMs, Jitter: rand.Float64(), NowMs: d.wallMs(),
 		Logger: d.o.Logger, Disk: e.parent.disk, SharedWait: &e.parent.sharedWait, Directory: e.parent.ID, Rebuilds: &d.rebuilds,
-		RollPace: &e.parent.rollPace, Manifest: x, ManifestID: newManifestID(), Owner: &logOwner{dirs: d, entry: e, name: e.name, topic: topic, expected: x},
+		RollPace: &e.parent.rollPace, ManifestID: newManifestID(), Owner: &logOwner{dirs: d, entry: e, name: e.name, topic: topic},
 		// The controllers do not rely on a future log, but it must know whether it is incomplete when it becomes current.
 		DetectLoss: true,
 	}
@@ -29,11 +28,10 @@ func (d *Dirs) logOptions(e *logEntry, topic kafka.TopicID, config storage.LogCo
 
 // logOwner implements storage.Owner for one log. A future log is not in the inventory, and its losses do not concern the controllers.
 type logOwner struct {
-	dirs     *Dirs
-	entry    *logEntry
-	name     string // of the partition directory
-	topic    kafka.TopicID
-	expected storage.ManifestExpectation // before the log was opened
+	dirs  *Dirs
+	entry *logEntry
+	name  string // of the partition directory
+	topic kafka.TopicID
 }
 
 func (o *logOwner) Schedule(l *storage.Log, task storage.Task) {
@@ -62,7 +60,7 @@ func (o *logOwner) ManifestCommitted(x storage.ManifestExpectation) {
 
 func (o *logOwner) Lost(loss storage.Loss) {
 	if e := o.entry; !loss.Suspected || e.lostWithWAL() {
-		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery, o.expected)
+		loss.Topic, loss.Tail = o.topic, tailOf(e.clean, e.high, e.recovery)
 	}
 	loss.Restored = o.entry.restored
 	if !o.entry.future {
