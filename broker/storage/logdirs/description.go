@@ -22,7 +22,7 @@ type closedLog struct {
 	path string
 	// flushed is true if the log must have a manifest, unless it is foreign and so awaits its import.
 	flushed, foreign bool
-	// expected is what the journal knows about the manifest. Only that of a retained log matters, because the log is deleted without it.
+	// expected is what the journal knows about the manifest. It is set only for a retained log, which would be deleted without a manifest.
 	expected editlog.Position
 }
 

@@ -142,7 +142,7 @@ func (r *Retained) sync(k *retainedEntry, now int64) {
 		r.o.Logger.Debug("cannot write the description of a retained log", "path", path, "error", err)
 		return
 	}
-	k.parent.journal.ExpectAny(k.name) // Without its manifest, the directory would pass for that of a log that is not retained.
+	k.parent.journal.ExpectAny(k.name) // Without its manifest, the log would otherwise count as not retained.
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k.promiseSaved = noted.promised

@@ -14,7 +14,7 @@ const (
 	// padding is the least number of zeros that a file gets after its edits, and block is the unit in which it grows.
 	padding = 3 << 10
 	block   = 4 << 10
-	// slack is how many bytes a file may have, beyond twice those of its entries, before Sync compacts it.
+	// slack is how many bytes a file may have, beyond twice the size of its entries, before Sync compacts it.
 	slack = 16 << 10
 )
 
