@@ -38,11 +38,14 @@ func TestLastReleaseKeepsOrRefusesNewerData(t *testing.T) {
 		t.Errorf("check-downgrade ended with %v:\n%s", err, out)
 	}
 	writeFlushed(s)
-	// An import starts a manifest with a new ID, which is the last field of the first line.
+	// An import starts a manifest with a new ID, which is the last field of its header.
 	manifestID := func() string {
-		return s.On(n).Must(s.ctx, "awk '{print $NF; exit}' data/"+imported+"-0/kvorum-manifest")
+		return s.On(n).Must(s.ctx, "awk '/ kvorum 1 /{print $NF; exit}' data/"+imported+"-0/kvorum-manifest")
 	}
 	first := manifestID()
+	if first == "" {
+		t.Fatal("the manifest has no header")
+	}
 	for _, stop := range []func(){s.cutPower, s.stop} {
 		stop()
 		refused := "timeout 1m " + old + " server --config server.properties"
