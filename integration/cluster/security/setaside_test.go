@@ -80,5 +80,7 @@ func TestSetAsideRecords(t *testing.T) {
 	d.Must(ctx, "kvorum topic delete payments --purge")
 	denied(export+auditor, "also needs ALTER on the cluster")
 	d.Must(ctx, remove+" --yes")
+	denied("kvorum cluster health", "an unclean election gave up replicas")
+	d.Must(ctx, "kvorum cluster losses clear --all --yes")
 	d.AwaitHealthy(ctx)
 }
