@@ -177,4 +177,4 @@ func Unhealthy(err error) error {
 	return errors.Join(lines...)
 }
 
-const adoptStrays = "a retained log with a corrupt manifest becomes a stray log, so check `kvorum partitions strays list` and use `kvorum topic adopt`"
+const adoptStrays = "a retained log with a corrupt manifest becomes a stray log, so check `kvorum partitions strays list` and use `kvorum topic adopt TOPIC`"
