@@ -55,9 +55,8 @@ type File struct {
 	// last is the last edit that was written. durable is the last one that was fsynced, and required is the last one that Sync must fsync.
 	last              Position
 	durable, required uint64
-	// end is where the last edit ends, and size is the size of the file with its zeros.
+	// end is where the last edit ends, or 0 if there is none. size is the size of the file with its zeros.
 	end, size int64
-	edits     int
 	// named is true if the file's name is durable.
 	named bool
 	// torn is true if bytes other than zeros may follow end, and outdated is true if the file must be replaced before anything is appended.
@@ -93,7 +92,7 @@ func Read(fs vfs.FS, path string, expected Position, id ID) (*File, Condition, e
 		f.outdated = c.condition == Damaged
 		return f, c.condition, nil
 	}
-	f.last, f.durable, f.end, f.size, f.edits, f.torn = c.last, c.durable, c.end, size, c.edits, c.torn
+	f.last, f.durable, f.end, f.size, f.torn = c.last, c.durable, c.end, size, c.torn
 	f.named = c.durable > 0
 	return f, Intact, nil
 }

@@ -73,7 +73,7 @@ func (f *File) append(changes []change) (left []change, err error) {
 	defer func() { err = errors.Join(err, file.Close()) }()
 	var text []byte
 	sequence := f.last.Sequence
-	if f.edits == 0 {
+	if f.end == 0 {
 		sequence++
 		text = edit{sequence, 0, headerKey, header(f.last.ID)}.appendTo(stamp(0))
 	}
@@ -95,7 +95,6 @@ func (f *File) append(changes []change) (left []change, err error) {
 		return changes, err
 	}
 	sequence += uint64(n)
-	f.edits += int(sequence - f.last.Sequence)
 	f.end += int64(ends[n-1])
 	if f.last.Sequence = sequence; changes[0].urgent {
 		f.required = sequence
@@ -108,7 +107,7 @@ func (f *File) append(changes []change) (left []change, err error) {
 
 // open opens the file for an append. It sets f.outdated instead if another program has removed or replaced the file.
 func (f *File) open() (vfs.File, error) {
-	if f.edits == 0 {
+	if f.end == 0 {
 		f.size, f.torn = 0, false
 		return vfs.Create(f.fs, f.path)
 	}
@@ -158,7 +157,7 @@ func (f *File) replace() error {
 		}
 		return f.failed(err)
 	}
-	f.last.Sequence, f.durable, f.edits = last, last, 1+len(entries)
+	f.last.Sequence, f.durable = last, last
 	f.end, f.size = end, paddedSize(end)
 	f.named, f.torn, f.outdated = true, false, false
 	return nil
@@ -257,7 +256,7 @@ func (f *File) Rewrite() error {
 func (f *File) Check() (damaged bool, err error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
-	if f.closed || f.edits == 0 {
+	if f.closed || f.end == 0 {
 		return false, nil
 	}
 	c, size, err := read(f.fs, f.path, Position{})
