@@ -47,6 +47,10 @@ func TestDecisionsForOnePartition(t *testing.T) {
 		{"shared rack in an excluded topic", []int32{1, 2}, 0, func(_ []balance.Broker, p *balance.Partition) { p.Excluded = true }, ""},
 		{"most replicas in one rack", []int32{1, 2, 3}, 0, nil, "rack-placement: too-few-racks"},
 		{"half of the replicas in each rack", []int32{1, 2, 3, 4}, 0, nil, ""},
+		{"lower factor drops the lost replica first", []int32{1, 3, 2}, 2, func(b []balance.Broker, p *balance.Partition) {
+			b[1].State, p.ISR, p.Failed = balance.Down, []int32{1}, []int32{3}
+			b[1].Rack, b[2].Rack, b[3].Rack = "c", "d", "a"
+		}, "replication-factor [1 2]"},
 		{"lost broker", []int32{1, 3}, 0, func(b []balance.Broker, _ *balance.Partition) { b[2].State = balance.Lost }, "replication-factor [1 4]"},
 		{"lost broker in an excluded topic", []int32{1, 3}, 0, func(b []balance.Broker, p *balance.Partition) { b[2].State, p.Excluded = balance.Lost, true },
 			"replication-factor [1 4]"},

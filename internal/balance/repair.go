@@ -97,12 +97,12 @@ func (s *state) resize(p *partition, why *cause) {
 	}
 }
 
-// leastValuable returns the index of the replica to remove. It prefers a replica on a leaving broker, then an out-of-sync replica, then one in the most
-// crowded rack, then one on the broker with the most replicas, and then the last one.
+// leastValuable returns the index of the replica to remove. It prefers a lost replica, then one on a leaving broker, then an out-of-sync replica, then one in
+// the most crowded rack, then one on the broker with the most replicas, and then the last one.
 func (p *partition) leastValuable() (at int) {
 	var lowest []int64
 	for i, b := range p.now {
-		worth := []int64{oneIf(!b.leaving), oneIf(p.inSync(b)), -int64(p.ownPeers(i)), -b.load[replicas]}
+		worth := []int64{oneIf(!p.isLost(b)), oneIf(!b.leaving), oneIf(p.inSync(b)), -int64(p.ownPeers(i)), -b.load[replicas]}
 		if i == 0 || slices.Compare(worth, lowest) <= 0 {
 			at, lowest = i, worth
 		}
