@@ -71,6 +71,7 @@ func (p *Partition) readRecords(o *FetchOptions, r *FetchResult, maxBytes int, m
 		} else {
 			r.Records, err = p.Log().Read(r.from, maxBytes, r.upTo, minOne)
 		}
+		r.Records.Rechecked = o.isFollower()
 		if r.Remote = movedToRemote(err); !r.Remote || o.isFollower() {
 			return err
 		}

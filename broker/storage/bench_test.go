@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"testing"
+	"time"
 
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -109,14 +110,19 @@ func BenchmarkReadNewest(b *testing.B) {
 	}
 }
 
-// BenchmarkSend sends 1 MiB slices over a loopback connection.
+// BenchmarkSend sends 1 MiB slices over a loopback connection. A follower gets sendfile only during the first 10 seconds.
 func BenchmarkSend(b *testing.B) {
+	b.Run("consumer", func(b *testing.B) { benchmarkSend(b, false) })
+	b.Run("follower", func(b *testing.B) { benchmarkSend(b, true) })
+}
+
+func benchmarkSend(b *testing.B, rechecked bool) {
 	l := mustOpen(b, testOptions(b, vfs.Default, b.TempDir()))
 	defer l.Close()
 	data := benchBatch(64 << 10)
 	for range 64 {
 		unstamp(data)
-		if _, err := l.AppendLeader(data, 0, AppendOptions{NowMs: testNow}); err != nil {
+		if _, err := l.AppendLeader(data, 0, AppendOptions{NowMs: time.Now().UnixMilli()}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -151,6 +157,7 @@ func BenchmarkSend(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
+		s.Rechecked = rechecked
 		if _, err := s.WriteTo(conn); err != nil {
 			b.Fatal(err)
 		}

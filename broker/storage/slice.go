@@ -25,6 +25,8 @@ type Slice struct {
 	limit int64
 	end   kafka.Offset
 
+	// Rechecked is set by the caller if the recipient verifies the batches itself, as a follower does. Many consumers do not.
+	Rechecked bool
 	// Base is the base offset of the first batch, which may be below the requested offset.
 	Base kafka.Offset
 }
@@ -79,10 +81,10 @@ func (s Slice) AppendTo(dst []byte) ([]byte, error) {
 	return dst, err
 }
 
-// WriteTo writes the batches to w, and honors the write deadline of a connection. It uses sendfile(2) if w is a socket (a *net.TCPConn) and the batches were
-// written moments ago. Otherwise it verifies each batch before it writes any of its bytes, and fails at a corrupt one. Later reads end before that batch.
+// WriteTo writes the batches to w, and honors the write deadline of a connection. It verifies each batch before it writes any of its bytes, and fails at a
+// corrupt one. Later reads end before that batch. Rechecked batches that were written moments ago go to a socket (a *net.TCPConn) with sendfile(2) instead.
 func (s Slice) WriteTo(w io.Writer) (written int64, err error) {
-	if conn, ok := w.(syscall.Conn); ok && s.segment != nil && s.segment.writes.Covers(s.position, time.Now().UnixMilli()) {
+	if conn, ok := w.(syscall.Conn); ok && s.Rechecked && s.segment != nil && s.segment.writes.Covers(s.position, time.Now().UnixMilli()) {
 		if n, done, err := vfs.SendFile(conn, s.f, s.position, s.length); done {
 			return n, err
 		}
