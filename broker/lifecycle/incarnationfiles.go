@@ -74,7 +74,9 @@ func (m *IncarnationFiles) write(change func(*incarnation.Record)) error {
 	for _, d := range m.dirs {
 		record := m.now
 		record.Place = d.Place
-		if err := (sidecar.Dir{FS: m.fs, Path: d.Path}).Replace(sidecar.Incarnation, record.Append(nil)); err != nil {
+		path := filepath.Join(d.Path, sidecar.Incarnation.Name)
+		if err := vfs.Replace(m.fs, path, record.Append(nil)); err != nil {
+			_ = m.fs.Remove(vfs.Temporary(path)) // It would use space on a disk that may be full. The next write replaces a leftover.
 			errs = append(errs, fmt.Errorf("record broker incarnation in %s: %w", d.Path, err))
 		}
 	}
@@ -104,10 +106,7 @@ func (m *IncarnationFiles) DropDirectory(id kafka.DirectoryID) {
 // removeFile deletes the incarnation file in dir. A file system that rejects the deletion keeps rejecting writes until it is remounted, and after a
 // remount the broker vouches only for flushed records.
 func (m *IncarnationFiles) removeFile(dir string) {
-	err := m.fs.Remove(filepath.Join(dir, sidecar.Incarnation.Name))
-	if err == nil {
-		err = vfs.SyncDir(m.fs, dir)
-	}
+	err := sidecar.Dir{FS: m.fs, Path: dir}.RemoveDurably(sidecar.Incarnation.Name)
 	if err != nil && !errors.Is(err, iofs.ErrNotExist) {
 		m.logger.Error("cannot remove the incarnation file from a failed log directory", "path", dir, "error", err)
 	}

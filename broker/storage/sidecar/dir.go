@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// Dir is a directory that contains files of the table. The methods that take a File require a name without an asterisk.
+// Dir is a directory that contains files of the table.
 type Dir struct {
 	FS   vfs.FS
 	Path string
@@ -37,13 +37,4 @@ func (d Dir) RemoveDurably(name string) error {
 		return err
 	}
 	return d.Sync()
-}
-
-// Replace atomically and durably replaces the content of a file.
-func (d Dir) Replace(f *File, data []byte) error {
-	err := vfs.Replace(d.FS, d.At(f.Name), data)
-	if err != nil {
-		_ = d.Remove(vfs.Temporary(f.Name)) // It would use space on a disk that may be full. The next write replaces a leftover.
-	}
-	return err
 }
