@@ -11,10 +11,12 @@ import (
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/setaside"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/batch"
 )
@@ -144,14 +146,40 @@ func TestCopyThatMayHideADivergenceWaitsForTheFetcher(t *testing.T) {
 	}
 }
 
-func TestDivergedLogIsNotReplacedByACopyWithTheSameEnd(t *testing.T) {
+// The repair must finish on an idle topic, whose log need not reach the end of the diverged one.
+func TestDivergedLogIsReplacedWithoutNewRecords(t *testing.T) {
+	for _, end := range []kafka.Offset{60, 61} {
+		w := newPair(t)
+		blockTruncation(t, w, 0)
+		p := w.replica(t)
+		old := p.Log()
+		const path = "/logs/" + checkpoint.RecoveryPoint
+		must(t, errors.Join(old.Flush(), vfs.Replace(w.follower.fs, path, checkpoint.Offsets{tp("orders", 0): 61}.Append(nil))))
+		earlier, _ := p.NextFetch()
+		if end > 60 {
+			w.leader.mustProduce("orders", 1)
+			w.third(end)
+		}
+		if w.maybeRepair(t); p.Log() == old || len(w.follower.ps.truncationGuard.List()) != 1 {
+			t.Fatalf("leader's end %d: the log was not replaced, or its tail was not set aside", end)
+		}
+		_, err := p.ApplyResponse(earlier.FetchRequest, core.FetchResponse{Diverging: kafka.EpochOffset{Offset: 60}}, nil)
+		if err != nil || p.Log().LogEnd() != end {
+			t.Errorf("leader's end %d: the response to an earlier fetch has left the end %d, and %v", end, p.Log().LogEnd(), err)
+		}
+		points, err := checkpoint.ReadOffsets(w.follower.fs, path)
+		if err != nil || points[tp("orders", 0)] > end {
+			t.Errorf("leader's end %d: a crash would find the recovery points %v, %v", end, points, err)
+		}
+	}
+}
+
+func TestCopyThatLacksRecordsBelowTheTruncationReplacesNothing(t *testing.T) {
 	w := newPair(t)
-	blockTruncation(t, w, 0)
+	blockTruncation(t, w, 0, 1) // The pending truncation keeps offset 60, which the copy lacks.
 	old := w.replica(t).Log()
-	w.leader.mustProduce("orders", 1)
-	w.third(61)
 	if w.maybeRepair(t); w.replica(t).Log() != old {
-		t.Error("the log was replaced, although the follower would apply the response to an earlier fetch to the copy")
+		t.Error("the log was replaced")
 	}
 }
 

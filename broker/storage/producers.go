@@ -63,11 +63,11 @@ func (p *Producers) SetExpiration(ms int64) {
 // inherit takes over the verification guards and the last batches of a log that this one replaces. Verification requests may be in flight for batches that
 // will be appended with those guards.
 func (p *Producers) inherit(old *Log) {
-	// The copy lacks batches that were compacted or deleted. A batch that old has in another leader epoch has diverged, whatever its sequence number.
+	// The copy lacks batches that were compacted or deleted. A batch of old beyond its end or in another leader epoch has diverged.
 	history := slices.DeleteFunc(old.producers.All(), func(e producer.Entry) bool {
 		last, _ := e.Last()
 		own, other := p.log.epochs.At(last.LastOffset), old.epochs.At(last.LastOffset)
-		return own != other && own != kafka.NoEpoch && other != kafka.NoEpoch
+		return last.LastOffset >= p.log.LogEnd() || own != other && own != kafka.NoEpoch && other != kafka.NoEpoch
 	})
 	old.producers.mu.Lock()
 	defer old.producers.mu.Unlock()

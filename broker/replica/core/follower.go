@@ -26,6 +26,8 @@ type Follower struct {
 	committed kafka.Offset
 	// caughtUp is true once the log has reached that high watermark in this epoch.
 	caughtUp bool
+	// rebuilds counts the replacements of the log.
+	rebuilds uint32
 }
 
 // NewFollower returns a follower for the given leader epoch.
@@ -62,7 +64,10 @@ func (f *Follower) reach(end kafka.Offset) {
 func (f *Follower) RetainsMore(logStart kafka.Offset) bool { return f.leader.Claims(logStart) }
 
 // Rebuilt records that the log has been replaced.
-func (f *Follower) Rebuilt() { f.stale, f.leader = false, deletion.LeaderView{} }
+func (f *Follower) Rebuilt() {
+	f.stale, f.leader = false, deletion.LeaderView{}
+	f.rebuilds++
+}
 
 // Position describes the end of a follower's log.
 type Position struct {
@@ -86,12 +91,14 @@ type FetchRequest struct {
 	Noted bool
 	// LeaderEpoch is the current leader epoch as known to the follower, and LastEpoch is the epoch of its last record.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
+	// rebuilds keeps the response from applying to another log, which can have the same end.
+	rebuilds uint32
 }
 
 // NextFetch returns the next fetch request. It returns false if nothing may be fetched until the image has a newer epoch.
 func (f *Follower) NextFetch(at Position) (FetchRequest, bool) {
 	f.reach(at.End)
-	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch}
+	q := FetchRequest{Offset: at.End, LogStart: at.LogStart, LeaderEpoch: f.epoch, LastEpoch: at.LastEpoch, rebuilds: f.rebuilds}
 	if at.Note.FollowerSends(f.leader) || f.lacksValues(at.Note) || at.End < at.Note.Compaction.End {
 		q.Note, q.Noted = at.Note, true
 	}
@@ -160,14 +167,14 @@ type LogChange struct {
 type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 
 // HandleResponse decides how to apply the response to a fetch request. ok is false if there is
-// nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
+// nothing to do: the epoch, the log or its end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
 	f.leaderNotes = f.leaderNotes || a.Note != nil && requested.LeaderEpoch == f.epoch
 	if a.Note == nil && (a.LogStart > requested.LogStart || requested.Noted && a.LogStart > requested.Note.Proven()) {
 		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
 	}
 	switch {
-	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End:
+	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End || requested.rebuilds != f.rebuilds:
 		return LogChange{}, false
 	case a.Fenced:
 		f.stopped = true

@@ -188,8 +188,8 @@ func (c *consumerCopy) lostPrefix(l *storage.Log) (core.Discard, error) {
 // lostTail returns the pending truncation and what it would remove, if the swap can take its place.
 func (c *consumerCopy) lostTail(l *storage.Log) (*pendingTruncation, core.Discard) {
 	t := c.r.pendingIn(l, c.follower.Epoch())
-	// A shorter copy could end below the stored recovery point. With the same end, the follower would accept the response to an earlier fetch.
-	if t == nil || c.log.LogEnd() <= t.end {
+	// The records below the truncation may be committed although the leader's high watermark lags, so the copy must have them.
+	if t == nil || c.log.LogEnd() < t.to {
 		return nil, core.Discard{}
 	}
 	from := sharedEnd(c.log, l, t.to)

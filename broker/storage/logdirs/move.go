@@ -237,9 +237,12 @@ func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) err
 	}
 	if l != nil {
 		e.recovery, e.start, e.high, e.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), false
-	} else if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil { // Adopt would use this checkpoint.
-		m.diskError(e.parent, err)
-		return nil, err
+	}
+	if l == nil || f.recovery < e.recovery { // The new log, which can be shorter, inherits this checkpoint in a crash.
+		if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil {
+			m.diskError(e.parent, err)
+			return l, err
+		}
 	}
 	moved, err := m.swap(e, f, l)
 	if err != nil {
