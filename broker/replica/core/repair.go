@@ -20,8 +20,8 @@ const (
 	// CopyAsConsumer means that the corrupt log keeps following its leader and stays in sync. The copy fetches the committed records as a consumer, so that the
 	// leader does not mistake the copy's end for the replica's. The records after that are taken from the corrupt log itself (TailFits).
 	//
-	// The copy then ends no earlier than the log. If it took its tail from the log, it is the same log. Otherwise it is a longer prefix of the committed
-	// records. Anything that relied on the log can therefore rely on the copy, whether the replica is in the ISR, in the ELR or in neither.
+	// The copy then has every record of the log that has not diverged. Anything that relied on the log can therefore rely on the copy, whether the replica is
+	// in the ISR, in the ELR or in neither.
 	//
 	// A stale log appends nothing, so it stays out of sync until the copy has replaced it.
 	CopyAsConsumer
@@ -88,7 +88,7 @@ type Resignation uint8
 const (
 	// KeepLeading means that the leader stays.
 	KeepLeading Resignation = iota
-	// LeaveISR also keeps the replica from being elected again before it has been repaired.
+	// LeaveISR hands the leadership over if it can, and keeps the replica from being elected again before it has been repaired.
 	LeaveISR
 	// HandOver leaves the ISR unchanged.
 	HandOver
