@@ -10,7 +10,7 @@ import (
 type Source interface {
 	// Len returns the number of bytes.
 	Len() int
-	// WriteTo writes all bytes to w. If w is a *net.TCPConn, the write is zero-copy.
+	// WriteTo writes all bytes to w. If w is a *net.TCPConn, the write can be zero-copy.
 	WriteTo(w io.Writer) (int64, error)
 	// AppendTo appends all bytes to dst. It is intended for small sources.
 	AppendTo(dst []byte) ([]byte, error)

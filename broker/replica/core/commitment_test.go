@@ -28,6 +28,16 @@ func TestTruncatedRecordsAreClassified(t *testing.T) {
 	}
 }
 
+// A repair copy cannot reach an offset beyond the leader's log, and must reach the offset of a truncation that corruption prevents.
+func TestTruncationEndsWithinTheLeadersLog(t *testing.T) {
+	ends := func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 1, Offset: 100} }
+	for leaderEnd, want := range map[kafka.Offset]kafka.Offset{60: 60, 105: 100} {
+		if to := truncation(kafka.EpochOffset{Epoch: 2, Offset: leaderEnd}, Position{End: 110, LastEpoch: 3}, ends); to != want {
+			t.Errorf("the leader's epoch ends at %d: got %d, want %d", leaderEnd, to, want)
+		}
+	}
+}
+
 func TestATailThatTheLeaderCannotCompareIsNotTakenAsCommitted(t *testing.T) {
 	ends := func(kafka.LeaderEpoch) kafka.EpochOffset { return kafka.EpochOffset{Epoch: 4, Offset: 100} }
 	unproven, proven := deletion.Note{State: deletion.State{Start: 100}}, deletion.LegacyNote(100, 5)

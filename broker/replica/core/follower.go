@@ -91,7 +91,7 @@ type FetchRequest struct {
 	Noted bool
 	// LeaderEpoch is the current leader epoch as known to the follower, and LastEpoch is the epoch of its last record.
 	LeaderEpoch, LastEpoch kafka.LeaderEpoch
-	// rebuilds keeps the response from applying to another log, which can have the same end.
+	// rebuilds keeps a divergence from applying to a log that has replaced the diverged one, and can have the same end.
 	rebuilds uint32
 }
 
@@ -167,14 +167,15 @@ type LogChange struct {
 type EpochEnd func(kafka.LeaderEpoch) kafka.EpochOffset
 
 // HandleResponse decides how to apply the response to a fetch request. ok is false if there is
-// nothing to do: the epoch, the log or its end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
+// nothing to do: the epoch or log end has changed since the request was built, the leader knows a newer epoch, or the offset is back in range.
 func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Position, ends EpochEnd) (d LogChange, ok bool) {
 	f.leaderNotes = f.leaderNotes || a.Note != nil && requested.LeaderEpoch == f.epoch
 	if a.Note == nil && (a.LogStart > requested.LogStart || requested.Noted && a.LogStart > requested.Note.Proven()) {
 		a.Note = new(deletion.LegacyNote(a.LogStart, f.epoch))
 	}
 	switch {
-	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End || requested.rebuilds != f.rebuilds:
+	case requested.LeaderEpoch != f.epoch || f.stopped || requested.Offset != at.End,
+		requested.rebuilds != f.rebuilds && a.Diverging.Epoch != kafka.NoEpoch:
 		return LogChange{}, false
 	case a.Fenced:
 		f.stopped = true
@@ -276,18 +277,12 @@ func (f *Follower) outOfRange(a FetchResponse, at Position, ends EpochEnd) (LogC
 }
 
 // truncation returns the offset to truncate to (AbstractFetcherThread.getOffsetTruncationState in Apache Kafka). The leader has reported its largest
-// epoch that is not greater than the follower's last epoch. If the follower also has that epoch, the logs match up to the smaller of the two end
-// offsets. Otherwise the follower truncates to the end of its largest earlier epoch, and the next fetch continues the search.
+// epoch that is not greater than the follower's last epoch. The logs have diverged by the end of that epoch in either log. If the follower
+// lacks the epoch, the next fetch continues the search. Unlike in Apache Kafka, the result is then at most the leader's log end offset too.
 func truncation(leader kafka.EpochOffset, at Position, ends EpochEnd) kafka.Offset {
 	own := ends(leader.Epoch)
-	switch {
-	case planted.Is(planted.TruncateByLeaderOnly):
+	if own.Epoch == kafka.NoEpoch || planted.Is(planted.TruncateByLeaderOnly) {
 		return min(leader.Offset, at.End)
-	case own.Epoch == kafka.NoEpoch:
-		return min(leader.Offset, at.End)
-	case own.Epoch != leader.Epoch:
-		return min(own.Offset, at.End)
-	default:
-		return min(own.Offset, leader.Offset, at.End)
 	}
+	return min(own.Offset, leader.Offset, at.End)
 }

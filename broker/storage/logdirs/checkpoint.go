@@ -90,7 +90,9 @@ func (e *logEntry) offset(name string) kafka.Offset {
 	l := e.log.Load()
 	switch name {
 	case checkpoint.RecoveryPoint:
-		if l != nil {
+		if ceiling := e.ceiling.Load(); ceiling != nil {
+			return *ceiling
+		} else if l != nil {
 			return l.RecoveryPoint()
 		}
 		return e.recovery

@@ -209,6 +209,8 @@ type logEntry struct {
 	id        atomic.Pointer[idRecord]    // nil unless the inventory stands in for partition.metadata
 	// outgrewOffsetMap is true if the keys of the latest compaction did not fit in the offset map.
 	outgrewOffsetMap atomic.Bool
+	// ceiling limits the recovery point checkpoint while a future log takes this log's place, and would inherit that checkpoint in a crash.
+	ceiling atomic.Pointer[kafka.Offset]
 
 	mu          sync.Mutex
 	name        string // name of the partition directory within parent

@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -206,5 +208,23 @@ func TestRepairCopyIsNotCheckpointed(t *testing.T) {
 	}
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestCheckpointDuringTheSwapKeepsTheRecoveryPointOfAShorterCopy(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	var d *Dirs
+	d = mustOpenDirs(t, dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRename && op.Path == "/a/ailing-0" {
+			d.checkpointAll(checkpoint.RecoveryPoint)
+		}
+		return nil
+	})), "/a"))
+	p, data := corruptPartition(t, d, mem, false)
+	beginRepairCopy(t, d, p, data[:len(data)/2])
+	l, err := d.Moves.Finish(p)
+	mustSucceed(t, err)
+	if points, err := checkpoint.ReadOffsets(mem, "/a/"+checkpoint.RecoveryPoint); err != nil || l.LogEnd() != 9 || points[p] > 9 {
+		t.Errorf("the log ends at %d, and a crash would find the recovery points %v, %v", l.LogEnd(), points, err)
 	}
 }
