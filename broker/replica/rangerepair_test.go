@@ -92,13 +92,6 @@ func (c *handoverController) Do(_ context.Context, req kmsg.Request) (kmsg.Respo
 	return &kmsg.AlterPartitionResponse{Topics: []kmsg.AlterPartitionResponseTopic{{Partitions: partitions}}}, nil
 }
 
-// answerHandovers gives the second broker a controller that responds to each request with a code.
-func (w *pair) answerHandovers(code errcode.Code) *handoverController {
-	c := &handoverController{code: code}
-	w.follower.ps.controller = c
-	return c
-}
-
 func TestCorruptLeaderStaysInAnISROfTheMinimumSize(t *testing.T) {
 	for name, test := range map[string]struct {
 		corrupt  func(*pair, *testing.T)
@@ -152,11 +145,10 @@ func TestCopyOutlastsAPreferredElection(t *testing.T) {
 
 func TestLeaderThatNeedsACopyLeavesTheISRUntilItIsRepaired(t *testing.T) {
 	w := newPair(t)
-	controller := w.answerHandovers(errcode.NewLeaderElected)
 	w.publish(elect("orders", 0, self), topicConfig("orders", "min.insync.replicas", "2"))
 	w.corruptBeyondRangeRepair(t)
-	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost || controller.requests != 1 {
-		t.Fatalf("the leader has not resigned, or has requested %d handovers instead of one", controller.requests)
+	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {
+		t.Fatal("the leader has not resigned")
 	}
 	w.publish(placed(kafka.DirectoryLost, other))
 	w.sync(t)
@@ -178,7 +170,6 @@ func (w *pair) corruptUnreplicated(t *testing.T) {
 
 func TestLeaderResignsForAnUnreplicatedCorruptBatch(t *testing.T) {
 	w := newPair(t)
-	w.answerHandovers(errcode.InvalidRequest)
 	w.publish(elect("orders", 0, self))
 	w.corruptUnreplicated(t)
 	if w.maybeRepair(t); w.home(t) != kafka.DirectoryLost {

@@ -354,10 +354,7 @@ func TestARepairWaits(t *testing.T) {
 				w.follower.publish(elect("orders", 0, self), elect("orders", 0, other))
 			}, true},
 		"while the replica is the leader": {
-			func(_ *testing.T, w *pair) {
-				w.answerHandovers(errcode.InvalidRequest)
-				w.publish(elect("orders", 0, self))
-			},
+			func(_ *testing.T, w *pair) { w.publish(elect("orders", 0, self)) },
 			func(_ *testing.T, w *pair) { w.publish(elect("orders", 0, other)) }, false},
 		"for a move to another directory": {
 			func(t *testing.T, w *pair) {

@@ -53,11 +53,11 @@ func (p *Partition) resignation(im *image.Image, resigned bool) core.Resignation
 // resignCorrupt carries out a resignation that was decided for an image.
 func (p *Partition) resignCorrupt(ctx context.Context, im *image.Image, how core.Resignation) error {
 	const message = "corrupt leader can only be repaired as a follower, transferring leadership"
-	// An ordinary election picks the first in-sync replica, so two corrupt replicas could keep the intact one from leading. Handovers reach every replica.
+	if how == core.LeaveISR {
+		return p.resign(message)
+	}
 	err := p.requestHandover(ctx, im.Partition(p.topicID, p.name.Partition))
 	switch code := errcode.CodeOf(err); {
-	case how == core.LeaveISR:
-		return p.resign(message)
 	case code == errcode.NewLeaderElected:
 		p.owner.logger.Error(message, "partition", p.name)
 		return nil

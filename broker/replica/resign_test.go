@@ -12,7 +12,6 @@ import (
 // TestLeaderResignsIfCorruptionHidesAFollowersEpochEnd corrupts the last batch of an epoch, which no other replica knows to be committed.
 func TestLeaderResignsIfCorruptionHidesAFollowersEpochEnd(t *testing.T) {
 	w := newPair(t)
-	w.answerHandovers(errcode.InvalidRequest)
 	w.leader.mustProduce("orders", 10)
 	w.sync(t)
 	w.publish(elect("orders", 0, self))

@@ -125,17 +125,25 @@ func (p *partitionPass) alterPartition(sender kafka.BrokerID, topic *image.Topic
 	return result
 }
 
-// handOver elects the next healthy in-sync replica after the leader. Repeated handovers therefore reach every replica.
+// handOver replaces the leader, and leaves the ISR unchanged.
 func (p *partitionPass) handOver(ref partitionRef, part *image.Partition) errcode.Code {
-	c, at := p.change(ref, part), slices.Index(part.Replicas, part.Leader)
+	c := p.change(ref, part)
+	if c.successor = p.nextLeader(c, part); c.successor == kafka.NoLeader {
+		return errcode.EligibleLeadersNotAvailable
+	}
+	p.apply(ref, c)
+	return errcode.NewLeaderElected
+}
+
+// nextLeader returns the next healthy in-sync replica after the leader, or kafka.NoLeader. Corrupt leaders that resign in turn therefore reach every replica.
+func (p *partitionPass) nextLeader(c *partitionChange, part *image.Partition) kafka.BrokerID {
+	at := slices.Index(part.Replicas, part.Leader)
 	for i := 1; i < len(part.Replicas); i++ {
 		if id := part.Replicas[(at+i)%len(part.Replicas)]; c.validLeader(id) && !p.faults.Silent[id] && !p.impaired(part, id) {
-			c.successor = id
-			p.apply(ref, c)
-			return errcode.NewLeaderElected
+			return id
 		}
 	}
-	return errcode.EligibleLeadersNotAvailable
+	return kafka.NoLeader
 }
 
 func memberIDs(members []memberEpoch) []kafka.BrokerID {

@@ -183,3 +183,26 @@ func TestHandoverRotatesTheLeadershipWithinTheISR(t *testing.T) {
 		t.Errorf("without a successor: got %v and leader %d", got, w.partition("a", 0).Leader)
 	}
 }
+
+// The first replica may be corrupt too, and would give the leadership back. An Apache Kafka broker gets Apache Kafka's choice.
+func TestLeaderThatLeavesTheISRIsFollowedByTheNextReplica(t *testing.T) {
+	for kvorum, want := range map[bool]kafka.BrokerID{true: 3, false: 1} {
+		w := newWorld(t, image.MaxMetadataVersion, DefaultFeatures(image.MaxMetadataVersion))
+		w.start(1, 3)
+		registration := w.registration(2, 1)
+		if kvorum {
+			asKvorum(registration)
+		}
+		w.register(registration)
+		w.heartbeat(w.beat(2))
+		topic := w.topic(1, "a", nil, []kafka.BrokerID{1, 2, 3})
+		req, p := alterRequest(w, 1, "a")
+		protocol.RequestHandover(p)
+		d, _ := AlterPartition(w.in, req)
+		w.apply(d)
+		w.assign(2, kafka.DirectoryLost, topic, 0)
+		if p := w.partition("a", 0); p.Leader != want || !slices.Equal(p.ISR, []kafka.BrokerID{1, 3}) {
+			t.Errorf("got leader %d and ISR %v, want %d and [1 3]", p.Leader, p.ISR, want)
+		}
+	}
+}

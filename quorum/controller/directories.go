@@ -124,5 +124,10 @@ func (a *directoryAssignment) place(ref partitionRef, base *image.Partition, dir
 // leave removes the broker from one partition's ISR.
 func (a *directoryAssignment) leave(ref partitionRef) {
 	part := a.pass.current(ref, ref.topic.Partition(ref.id))
-	a.pass.updateOne(removing(a.broker.ID), ref, part)
+	c := a.pass.changeAs(removing(a.broker.ID), ref, part)
+	if part.Leader == a.broker.ID && supportsLogRecovery(a.broker.Features) { // This is how a corrupt kvorum leader resigns.
+		c.successor = a.pass.nextLeader(c, part)
+	}
+	a.pass.allowUnclean(c)
+	a.pass.apply(ref, c)
 }

@@ -88,7 +88,7 @@ type Resignation uint8
 const (
 	// KeepLeading means that the leader stays.
 	KeepLeading Resignation = iota
-	// LeaveISR hands the leadership over if it can, and keeps the replica from being elected again before it has been repaired.
+	// LeaveISR also keeps the replica from being elected again before it has been repaired.
 	LeaveISR
 	// HandOver leaves the ISR unchanged.
 	HandOver

@@ -238,9 +238,9 @@ func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) err
 	if l != nil {
 		e.recovery, e.start, e.high, e.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), false
 	}
+	e.ceiling.Store(new(min(e.recovery, f.recovery)))
+	defer e.ceiling.Store(nil)
 	if l == nil || f.recovery < e.recovery {
-		e.ceiling.Store(new(min(e.recovery, f.recovery)))
-		defer e.ceiling.Store(nil)
 		if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil {
 			m.diskError(e.parent, err)
 			return l, err
