@@ -240,11 +240,9 @@ func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) err
 	}
 	e.ceiling.Store(new(min(e.recovery, f.recovery)))
 	defer e.ceiling.Store(nil)
-	if l == nil || f.recovery < e.recovery {
-		if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil {
-			m.diskError(e.parent, err)
-			return l, err
-		}
+	if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil { // This also waits for a checkpoint that began without the ceiling.
+		m.diskError(e.parent, err)
+		return l, err
 	}
 	moved, err := m.swap(e, f, l)
 	if err != nil {
