@@ -23,9 +23,9 @@ type RecoveryCopy struct {
 	LastEpoch    kafka.LeaderEpoch `json:"last_epoch"`
 	LastChangeMs int64             `json:"last_change_ms"` // Unix milliseconds
 
-	highest kafka.LeaderEpoch // highest epoch known to the copy's node
-	history historyid.History
-	cluster string // "" if the copy does not record it
+	highest kafka.LeaderEpoch  // highest epoch known to the copy's node
+	history *historyid.History // a pointer, so that RecoveryCopy stays comparable
+	cluster string             // "" if the copy does not record it
 	// node and directory identify the copy's origin. whole is set for the directory of a stopped kvorum node, which has no metadata beyond this copy.
 	// controller is set if that node was a controller.
 	node                    kafka.NodeID
@@ -120,7 +120,7 @@ func copyOf(path string, state *State) RecoveryCopy {
 	at := state.Image.At()
 	return RecoveryCopy{
 		Path: path, EndOffset: at.Offset + 1, LastEpoch: at.Epoch, LastChangeMs: at.TimestampMs, highest: at.Epoch, node: kafka.NoNode,
-		history: historyid.Of(state.Image),
+		history: new(historyid.Of(state.Image)),
 	}
 }
 

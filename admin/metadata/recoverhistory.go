@@ -15,7 +15,7 @@ type knownCopy struct {
 
 func (p *RecoveryPlan) knownCopies() (all []knownCopy) {
 	for _, c := range p.Copies {
-		all = append(all, knownCopy{historyid.Copy{History: c.history, End: c.EndOffset}, c.Path})
+		all = append(all, knownCopy{historyid.Copy{History: *c.history, End: c.EndOffset}, c.Path})
 	}
 	for _, d := range p.bare {
 		all = append(all, knownCopy{d.history, d.path})

@@ -10,6 +10,7 @@ import (
 	"kvorum/broker/storage/logdirs"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
+	"kvorum/metadatalog/historyid"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 )
@@ -130,7 +131,7 @@ func TestBrokersOverruleTheLatestCopy(t *testing.T) {
 				if _, err := p.noteBare(dirWithLogs(t, 5, 5, a, "a-0")); err != nil {
 					t.Fatal(err)
 				}
-				p.Copies, p.bare = append(p.Copies, RecoveryCopy{stoppedNode: true, logs: &p.bare[0]}), nil
+				p.Copies, p.bare = append(p.Copies, RecoveryCopy{stoppedNode: true, history: new(historyid.History), logs: &p.bare[0]}), nil
 			}
 			p.evaluate(r)
 			logs := p.locateLogs(map[kafka.BrokerID][]logdirs.RetainedLog{c.retainer: {{TopicID: a}}})
