@@ -1,6 +1,7 @@
 package logdirs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -230,25 +231,25 @@ func (m *Moves) finishIf(p kafka.TopicPartition, may func(current *logEntry) err
 	if err := m.completeFuture(f); err != nil {
 		return l, fmt.Errorf("complete the future log of %s in %s: %w", p, f.parent.Path, err)
 	}
-	cleaned := m.logs.Cleaner.cleaned(e)
-	if e.parent == f.parent { // A repair. Whichever process opens the new log must treat it as uncompacted.
-		cleaned = kafka.NoOffset
-		m.logs.Cleaner.dropCleaned(e)
-	}
 	if l != nil {
 		e.recovery, e.start, e.high, e.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), false
 	}
-	e.ceiling.Store(new(min(e.recovery, f.recovery)))
-	defer e.ceiling.Store(nil)
-	if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil { // This also waits for a checkpoint that began without the ceiling.
-		m.diskError(e.parent, err)
-		return l, err
+	cleaned := m.logs.Cleaner.cleaned(e)
+	if e.parent == f.parent { // A repair inherits the checkpoints. Whichever process opens the new log must treat it as uncompacted.
+		cleaned = kafka.NoOffset
+		m.logs.Cleaner.dropCleaned(e)
+		e.ceiling.Store(new(min(e.recovery, f.recovery)))
+		defer e.ceiling.Store(nil)
+		if err := m.logs.lowerRecoveryPoint(e, f.recovery); err != nil { // This also waits for a checkpoint that began without the ceiling.
+			m.diskError(e.parent, err)
+			return l, err
+		}
 	}
 	moved, err := m.swap(e, f, l)
 	if err != nil {
 		return m.reinstate(e, l), err
 	}
-	m.logs.Cleaner.dropCleaned(e)
+	m.logs.Cleaner.dropCleaned(e) // This waits for a checkpoint that has listed e, so the ceiling must still be set.
 	if cleaned != kafka.NoOffset {
 		_ = m.logs.Cleaner.setCleaned(moved, cleaned)
 	}
@@ -277,10 +278,7 @@ func (m *Moves) completeFuture(f *logEntry) error {
 	if l == nil {
 		return errors.New("future log is not open")
 	}
-	if err := l.Close(); err != nil {
-		return err
-	}
-	if err := l.Err(); err != nil {
+	if err := cmp.Or(l.Close(), l.Err()); err != nil {
 		return err
 	}
 	f.recovery, f.start, f.high, f.clean = l.RecoveryPoint(), l.LogStart(), l.HighWatermark(), true
@@ -314,7 +312,10 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	}
 	moved, err := m.install(f)
 	if err != nil {
-		return nil, errors.Join(err, m.renameDir(e.parent, gone, was))
+		if undo := m.renameDir(e.parent, gone, was); undo != nil {
+			m.fail(e.parent, undo) // Otherwise, an empty log would take the name.
+		}
+		return nil, err
 	}
 	e.gone = true
 	m.logs.dropTopicIDs(e.parent, e)
@@ -334,7 +335,12 @@ func (m *Moves) renameDir(parent *directory, from, to string) error {
 	if err := m.renameIn(parent, from, to); err != nil {
 		return err
 	}
-	return m.syncAfterRename(parent)
+	err := m.syncAfterRename(parent)
+	if err != nil { // Even if descriptors ran out, either name can now survive a power loss, so the log must accept no more records.
+		m.fail(parent, err)
+		err = errors.Join(err, m.renameIn(parent, to, from))
+	}
+	return err
 }
 
 // install durably renames the directory of a future log to the partition's name and registers it as current. The log must not be open, and f.mu must
@@ -359,11 +365,8 @@ func (m *Moves) install(f *logEntry) (*logEntry, error) {
 
 // reinstate reopens the current log after a failed move. A log that was not open stays closed. e.mu must be held.
 func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
-	if old == nil {
-		return nil
-	}
 	e.log.Store(nil)
-	if e.parent.offline() != nil {
+	if old == nil || e.parent.offline() != nil {
 		return nil
 	}
 	l, _ := m.openSuccessor(e, old, e.high) // recordOpenFailure has logged an error.

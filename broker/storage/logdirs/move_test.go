@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
@@ -238,6 +240,71 @@ func TestMoveTargetFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.Close(1); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestSwapSurvivesExhaustion lets descriptors or space run out at each file operation of a move and of a repair, once or from then on.
+func TestSwapSurvivesExhaustion(t *testing.T) {
+	for _, repair := range []bool{false, true} {
+		for _, lasting := range []bool{false, true} {
+			for at := int64(1); ; at++ {
+				if swapWhileExhausted(t, repair, func(n int64) bool { return n == at || lasting && n > at }) < at {
+					break
+				}
+			}
+		}
+	}
+}
+
+// swapWhileExhausted fails the selected operations of Finish, and returns how many it has attempted. No record may be missing, then or after a restart.
+func swapWhileExhausted(t *testing.T, repair bool, fails func(n int64) bool) int64 {
+	t.Helper()
+	var armed atomic.Bool
+	var attempted atomic.Int64
+	shortages := map[errorfs.OpKind]error{errorfs.OpOpen: syscall.EMFILE, errorfs.OpOpenDir: syscall.EMFILE, errorfs.OpRename: syscall.ENOSPC}
+	o := dirsOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if err := shortages[op.Kind]; err != nil && armed.Load() && fails(attempted.Add(1)) {
+			return err
+		}
+		return nil
+	})), "/a", "/b")
+	d := mustOpenDirs(t, o)
+	p, data := moving(t, d)
+	target := dirB
+	if repair {
+		target = dirA
+		mustSucceed(t, d.Moves.Cancel(p))
+		beginRepairCopy(t, d, p, data)
+	}
+	armed.Store(true)
+	l, failure := d.Moves.Finish(p)
+	armed.Store(false)
+	if l != nil && l.LogEnd() != 18 {
+		t.Fatalf("after %v, the current log ends at offset %d", failure, l.LogEnd())
+	}
+	_ = d.Close(1) // A directory can be offline.
+	d = mustOpenDirs(t, o)
+	_, err := d.Moves.Adopt(p, topicA, target)
+	mustSucceed(t, err)
+	if !bytes.Equal(storagetest.ReadAll(t, mustGet(t, d, p), 1<<20), data) {
+		t.Fatalf("after %v and a restart, records are missing", failure)
+	}
+	mustSucceed(t, d.Close(1))
+	return attempted.Load()
+}
+
+func TestMoveLeavesAFullDisk(t *testing.T) {
+	var full atomic.Bool
+	d := mustOpenDirs(t, dirsOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if full.Load() && op.Kind == errorfs.OpCreate && strings.HasPrefix(op.Path, "/a/") {
+			return syscall.ENOSPC
+		}
+		return nil
+	})), "/a", "/b"))
+	p, _ := moving(t, d)
+	full.Store(true)
+	if l, err := d.Moves.Finish(p); err != nil || l.Dir() != "/b/moved-0" {
 		t.Fatal(err)
 	}
 }

@@ -228,3 +228,29 @@ func TestCheckpointDuringTheSwapKeepsTheRecoveryPointOfAShorterCopy(t *testing.T
 		t.Errorf("the log ends at %d, and a crash would find the recovery points %v, %v", l.LogEnd(), points, err)
 	}
 }
+
+// The copy is not below the old log's recovery point until a flush coincides with the swap.
+func TestFlushDuringTheSwapKeepsTheRecoveryPointOfAShorterCopy(t *testing.T) {
+	mem := pebblevfs.NewMem()
+	var d *Dirs
+	var flushing *storage.Log
+	d = mustOpenDirs(t, dirsOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpRename && op.Path == "/a/ailing-0" {
+			d.checkpointAll(checkpoint.RecoveryPoint)
+		} else if op.Kind == errorfs.OpRename && flushing != nil && strings.Contains(op.Path, checkpoint.Cleaner) {
+			mustSucceed(t, flushing.Flush())
+		}
+		return nil
+	})), "/a"))
+	p := part("ailing", 0)
+	old := mustCreate(t, d, p)
+	data := appendN(t, old, 6, 3, 40, 2)
+	mustSucceed(t, d.Cleaner.setCleaned(d.entry(p), 3))
+	beginRepairCopy(t, d, p, data[:len(data)/2])
+	flushing = old
+	_, err := d.Moves.Finish(p)
+	mustSucceed(t, err)
+	if points, err := checkpoint.ReadOffsets(mem, "/a/"+checkpoint.RecoveryPoint); err != nil || old.RecoveryPoint() != 18 || points[p] > 9 {
+		t.Errorf("the old log was flushed to %d, and a crash would find the recovery points %v, %v", old.RecoveryPoint(), points, err)
+	}
+}
