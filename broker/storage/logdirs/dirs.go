@@ -164,6 +164,7 @@ type directory struct {
 	Directory
 	disk               *diskspace.Disk // nil if the disk is not monitored
 	lock               io.Closer
+	handle             vfs.File          // stays open, so that the fsync after a rename needs no descriptor
 	clean              bool              // the last shutdown was clean
 	epoch              kafka.BrokerEpoch // broker epoch in the clean shutdown marker
 	failure            atomic.Pointer[error]
@@ -264,8 +265,7 @@ func Open(o Options) (*Dirs, error) {
 		if err == nil {
 			err = d.scan(dir)
 		}
-		var twice *duplicateError
-		if errors.Is(err, errLocked) || errors.As(err, &twice) {
+		if errors.Is(err, errLocked) || errors.As(err, new(*duplicateError)) {
 			return nil, errors.Join(err, d.unlock())
 		}
 		if err != nil {

@@ -23,12 +23,14 @@ func (d *Dirs) lockDir(dir *directory) error {
 		return fmt.Errorf("open log directory %s: %w", dir.Path, err)
 	}
 	lock, err := d.o.FS.Lock(d.o.FS.PathJoin(dir.Path, nodedir.LockFile))
-	var pathErr *iofs.PathError
 	switch {
-	case errors.As(err, &pathErr):
+	case errors.As(err, new(*iofs.PathError)):
 		return fmt.Errorf("log directory %s is not writable: %w", dir.Path, err)
 	case err != nil:
 		return fmt.Errorf("lock log directory %s: %w: %w", dir.Path, errLocked, err)
+	}
+	if dir.handle, err = dir.shared.OpenDir(dir.Path); err != nil {
+		return fmt.Errorf("open log directory %s: %w", dir.Path, errors.Join(err, lock.Close()))
 	}
 	dir.lock = lock
 	return d.checkWritable(dir)
@@ -53,7 +55,7 @@ func (d *Dirs) unlock() error {
 	for _, dir := range d.dirs {
 		dir.journal.Close()
 		if dir.lock != nil {
-			err = errors.Join(err, dir.lock.Close())
+			err = errors.Join(err, dir.handle.Close(), dir.lock.Close())
 			dir.lock = nil
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -307,7 +308,9 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 		return nil, fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
 	}
 	was, gone := e.name, dirName(e.partition, deleting, id)
-	if err := m.renameDir(e.parent, was, gone); err != nil {
+	if err := m.renameDir(e.parent, was, gone); vfs.SyncFailed(err) { // The directory is offline, and the replica will be assigned back to it.
+		return nil, errors.Join(err, m.renameIn(e.parent, gone, was))
+	} else if err != nil {
 		return nil, err
 	}
 	moved, err := m.install(f)
@@ -335,12 +338,7 @@ func (m *Moves) renameDir(parent *directory, from, to string) error {
 	if err := m.renameIn(parent, from, to); err != nil {
 		return err
 	}
-	err := m.syncAfterRename(parent)
-	if err != nil { // Even if descriptors ran out, either name can now survive a power loss, so the log must accept no more records.
-		m.fail(parent, err)
-		err = errors.Join(err, m.renameIn(parent, to, from))
-	}
-	return err
+	return m.syncAfterRename(parent)
 }
 
 // install durably renames the directory of a future log to the partition's name and registers it as current. The log must not be open, and f.mu must

@@ -3,6 +3,7 @@ package logdirs
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -244,28 +245,43 @@ func TestMoveTargetFails(t *testing.T) {
 	}
 }
 
-// TestSwapSurvivesExhaustion lets descriptors or space run out at each file operation of a move and of a repair, once or from then on.
-func TestSwapSurvivesExhaustion(t *testing.T) {
-	for _, repair := range []bool{false, true} {
-		for _, lasting := range []bool{false, true} {
-			for at := int64(1); ; at++ {
-				if swapWhileExhausted(t, repair, func(n int64) bool { return n == at || lasting && n > at }) < at {
-					break
+// swapFault fails file operations of some kinds with an error, in the paths that have a prefix.
+type swapFault struct {
+	err    error
+	prefix string
+	kinds  []errorfs.OpKind
+}
+
+// TestSwapSurvivesOneFault starts a fault at each file operation of a move and of a repair. The fault strikes once, or lasts until a restart.
+func TestSwapSurvivesOneFault(t *testing.T) {
+	for name, fault := range map[string]swapFault{
+		"no descriptors": {syscall.EMFILE, "/", []errorfs.OpKind{errorfs.OpOpen, errorfs.OpOpenDir, errorfs.OpCreate}},
+		"source full":    {syscall.ENOSPC, "/a", []errorfs.OpKind{errorfs.OpRename, errorfs.OpCreate}},
+		"target full":    {syscall.ENOSPC, "/b", []errorfs.OpKind{errorfs.OpRename, errorfs.OpCreate}},
+		"source fails":   {syscall.EIO, "/a", []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, repair := range []bool{false, true} {
+				for _, lasting := range []bool{false, true} {
+					for at := int64(1); ; at++ {
+						if fault.swap(t, repair, func(n int64) bool { return n == at || lasting && n > at }) < at {
+							break
+						}
+					}
 				}
 			}
-		}
+		})
 	}
 }
 
-// swapWhileExhausted fails the selected operations of Finish, and returns how many it has attempted. No record may be missing, then or after a restart.
-func swapWhileExhausted(t *testing.T, repair bool, fails func(n int64) bool) int64 {
+// swap fails the selected operations of Finish, and returns how many it has attempted. No record may be missing, then or after a restart.
+func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int64 {
 	t.Helper()
 	var armed atomic.Bool
 	var attempted atomic.Int64
-	shortages := map[errorfs.OpKind]error{errorfs.OpOpen: syscall.EMFILE, errorfs.OpOpenDir: syscall.EMFILE, errorfs.OpRename: syscall.ENOSPC}
 	o := dirsOptions(t, errorfs.Wrap(pebblevfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
-		if err := shortages[op.Kind]; err != nil && armed.Load() && fails(attempted.Add(1)) {
-			return err
+		if armed.Load() && slices.Contains(f.kinds, op.Kind) && strings.HasPrefix(op.Path, f.prefix) && fails(attempted.Add(1)) {
+			return f.err
 		}
 		return nil
 	})), "/a", "/b")
@@ -283,7 +299,10 @@ func swapWhileExhausted(t *testing.T, repair bool, fails func(n int64) bool) int
 	if l != nil && l.LogEnd() != 18 {
 		t.Fatalf("after %v, the current log ends at offset %d", failure, l.LogEnd())
 	}
-	_ = d.Close(1) // A directory can be offline.
+	if at, _ := d.DirectoryOf(p); at == dirA && !slices.Contains(d.Online(), dirA) {
+		target = dirA // The broker assigns the replica back to a source that fails.
+	}
+	_ = d.Close(1)
 	d = mustOpenDirs(t, o)
 	_, err := d.Moves.Adopt(p, topicA, target)
 	mustSucceed(t, err)

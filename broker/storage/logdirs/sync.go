@@ -8,7 +8,7 @@ import (
 
 // sync fsyncs the log directory. Concurrent callers share one fsync.
 func (dir *directory) sync() error {
-	return dir.syncing.do(func() error { return vfs.SyncDir(dir.shared, dir.Path) })
+	return dir.syncing.do(func() error { return vfs.SyncError(dir.Path, dir.handle.Sync()) })
 }
 
 // groupSync lets concurrent callers share one fsync.
