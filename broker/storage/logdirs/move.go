@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/errcode"
 )
 
@@ -193,8 +193,7 @@ func (m *Moves) detach(p kafka.TopicPartition) *logEntry {
 //
 // After a crash before step 3, both logs exist and the move continues. After a crash between steps 3 and 4, only the future log exists, and it is
 // complete. Adopt then renames it, as Apache Kafka does (LogManager.recoverAbandonedFutureLogs), because the controllers already know the new
-// directory. There are never two current logs, which would prevent either implementation from starting. Apache Kafka renames in the opposite order
-// and can leave two.
+// directory. No crash leaves two current logs, which stop the startup of either implementation. Only a target that fails its fsync in step 4 can.
 //
 // On error, Finish returns the log that is still current, reopened if necessary, or nil if reopening also failed.
 func (m *Moves) Finish(p kafka.TopicPartition) (*storage.Log, error) {
@@ -308,9 +307,7 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 		return nil, fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
 	}
 	was, gone := e.name, dirName(e.partition, deleting, id)
-	if err := m.renameDir(e.parent, was, gone); vfs.SyncFailed(err) { // The directory is offline, and the replica will be assigned back to it.
-		return nil, errors.Join(err, m.renameIn(e.parent, gone, was))
-	} else if err != nil {
+	if err := m.renameDir(e.parent, was, gone); err != nil {
 		return nil, err
 	}
 	moved, err := m.install(f)
@@ -372,12 +369,16 @@ func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 }
 
 // Adopt makes a future log current if the partition has no current log and the controllers have assigned it to the future log's directory. This state
-// results from a crash or a disk failure between the two renames of Finish. If the controllers do not track directories, the broker decides, but
-// only if all directories are online. Adopt reports whether it adopted the log.
+// results from a crash between the two renames of Finish. If the source failed there, the replica was assigned back to it, and its renamed log is the
+// evidence. If the controllers do not track directories, the broker decides, but only if all are online. Adopt reports whether it adopted the log.
 func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
 	e, f := m.logs.entry(p), m.futureOf(p)
 	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
-	if e != nil || f == nil || f.parent.ID != where && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
+	vacated := func(dir *directory) bool {
+		recovery, found := dir.deletedAt[p]
+		return dir.ID == where && found && dir.absent[p] != nil && recovery <= f.recovery
+	}
+	if e != nil || f == nil || f.parent.ID != where && !slices.ContainsFunc(m.dirs, vacated) && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
 		return false, nil
 	}
 	f.mu.Lock()

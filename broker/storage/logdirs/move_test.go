@@ -13,10 +13,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/vfstest"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -258,7 +260,8 @@ func TestSwapSurvivesOneFault(t *testing.T) {
 		"no descriptors": {syscall.EMFILE, "/", []errorfs.OpKind{errorfs.OpOpen, errorfs.OpOpenDir, errorfs.OpCreate}},
 		"source full":    {syscall.ENOSPC, "/a", []errorfs.OpKind{errorfs.OpRename, errorfs.OpCreate}},
 		"target full":    {syscall.ENOSPC, "/b", []errorfs.OpKind{errorfs.OpRename, errorfs.OpCreate}},
-		"source fails":   {syscall.EIO, "/a", []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData}},
+		"both full":      {syscall.ENOSPC, "/", []errorfs.OpKind{errorfs.OpRename, errorfs.OpCreate}},
+		"source fails":   {syscall.EIO, "/a", []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpRename}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, repair := range []bool{false, true} {
@@ -293,6 +296,7 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 		mustSucceed(t, d.Moves.Cancel(p))
 		beginRepairCopy(t, d, p, data)
 	}
+	d.checkpointAll(checkpoint.HighWatermark)
 	armed.Store(true)
 	l, failure := d.Moves.Finish(p)
 	armed.Store(false)
@@ -311,6 +315,25 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 	}
 	mustSucceed(t, d.Close(1))
 	return attempted.Load()
+}
+
+// A future log replaces a missing log only if the source shows that a swap had begun.
+func TestIncompleteFutureLogIsNotAdopted(t *testing.T) {
+	for name, lose := range map[string]func(vfs.FS) error{
+		"removed":       func(fs vfs.FS) error { return fs.RemoveAll("/a/moved-0") },
+		"older deleted": func(fs vfs.FS) error { return fs.Rename("/a/moved-0", "/a/"+dirName(part("moved", 0), deleting, dirA)) },
+	} {
+		o := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b")
+		d := mustOpenDirs(t, o)
+		p, _ := moving(t, d)
+		appendN(t, mustGet(t, d, p), 1, 1, 40, 2)
+		mustSucceed(t, d.Close(1), lose(o.FS))
+		d = mustOpenDirs(t, o)
+		if adopted, err := d.Moves.Adopt(p, topicA, dirA); adopted || err != nil {
+			t.Errorf("%s: adopted is %t, with the error %v", name, adopted, err)
+		}
+		mustSucceed(t, d.Close(1))
+	}
 }
 
 func TestMoveLeavesAFullDisk(t *testing.T) {

@@ -3,6 +3,7 @@ package logdirs
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -146,21 +147,17 @@ func (d *Dirs) Close(epoch kafka.BrokerEpoch) error {
 // commits concurrent fsyncs together. The number is limited because each waiting fsync occupies an OS thread.
 const closeConcurrency = 64
 
-// dirtyLogs returns the number of logs that have unflushed records.
-func dirtyLogs(all []*logEntry) (n int) {
-	for _, e := range all {
-		if l := e.log.Load(); l != nil && l.LogEnd() != l.RecoveryPoint() {
-			n++
-		}
-	}
-	return n
+// unflushed reports whether the log of e is open and has unflushed records.
+func (e *logEntry) unflushed() bool {
+	l := e.log.Load()
+	return l != nil && l.LogEnd() != l.RecoveryPoint()
 }
 
 // closeDirectory closes the logs of one directory and makes them durable. If many logs have unflushed records, it first writes all of them back in
 // one call, which leaves little work for the fsyncs. The recovery points still depend only on the result of each fsync.
 func (d *Dirs) closeDirectory(dir *directory, epoch kafka.BrokerEpoch) error {
 	all := d.listAll(func(e *logEntry) bool { return e.parent == dir })
-	if dirtyLogs(all) >= closeConcurrency {
+	if len(inOrder(slices.Clone(all), (*logEntry).unflushed)) >= closeConcurrency {
 		_ = vfs.WriteBack(d.o.FS, dir.Path) // The fsync of each log reports any write error.
 	}
 	err := parallel(all, func(e *logEntry) error {
