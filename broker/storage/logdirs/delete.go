@@ -117,10 +117,7 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 	defer e.mu.Unlock()
 	e.gone = true
 	if l := e.log.Load(); l != nil {
-		if err := l.Abandon(); err != nil {
-			d.o.Logger.Warn("cannot close removed log", "partition", e.partition.String(), "error", err)
-		}
-		d.clearPending(l)
+		d.closedRemoved(l, l.Abandon())
 		if !l.DirCreated() {
 			d.dropTopicIDs(e.parent, e)
 			return false, nil
@@ -140,6 +137,14 @@ func (d *Dirs) closeAndRename(e *logEntry, kind dirKind) (done bool, err error) 
 		kind = deleting
 	}
 	return true, d.rename(e, kind)
+}
+
+// closedRemoved ends the pending work of a log that was closed for its removal. An error in closing it does not stop the removal.
+func (d *Dirs) closedRemoved(l *storage.Log, err error) {
+	if err != nil {
+		d.o.Logger.Warn("cannot close removed log", "partition", l.Partition().String(), "error", err)
+	}
+	d.clearPending(l)
 }
 
 // isBlank reports whether the directory of e has neither records nor a topic ID. It returns false if the directory cannot be read.

@@ -174,8 +174,7 @@ type directory struct {
 	logs               int          // number of current logs; guarded by Dirs.mu
 
 	// absent holds the result of tailOf for the partitions that were in the checkpoints at startup, but had no directory. It does not change.
-	absent    map[kafka.TopicPartition]*loss.Tail
-	deletedAt checkpoint.Offsets // the recovery points of the partitions that had a deleted directory at startup
+	absent map[kafka.TopicPartition]*loss.Tail
 
 	// writing serializes writes to the checkpoint files.
 	writing     sync.Mutex

@@ -27,7 +27,7 @@ func (d *Dirs) openInventory(dir *directory, names []string, recovery, high chec
 			}
 		}
 	}
-	dir.absent, dir.deletedAt = map[kafka.TopicPartition]*loss.Tail{}, checkpoint.Offsets{}
+	dir.absent = map[kafka.TopicPartition]*loss.Tail{}
 	for p, hw := range high {
 		dir.absent[p] = tailOf(dir.clean, hw, recovery[p])
 	}

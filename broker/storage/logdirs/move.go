@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"kvorum/broker/deletion"
@@ -297,16 +298,9 @@ func (m *Moves) completeFuture(f *logEntry) error {
 // swap performs the two renames of Finish. If the second fails, it undoes the first.
 func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	if l != nil {
-		if err := l.Abandon(); err != nil {
-			m.o.Logger.Warn("cannot close the old log of a moved replica", "partition", e.partition.String(), "error", err)
-		}
-		m.logs.clearPending(l)
+		m.logs.closedRemoved(l, l.Abandon())
 	}
-	id, err := kafka.RandomUUID(m.o.Random)
-	if err != nil {
-		return nil, fmt.Errorf("generate a directory name for %s: %w", e.partition, err)
-	}
-	was, gone := e.name, dirName(e.partition, deleting, id)
+	was, gone := e.name, f.replacedName()
 	if err := m.renameDir(e.parent, was, gone); err != nil {
 		return nil, err
 	}
@@ -325,6 +319,11 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 		m.logs.forgetIn(e.parent, e.partition)
 	}
 	return moved, nil
+}
+
+// replacedName is the name that a swap gives the log that this future log replaces. It has the same ID, so it proves that the future log was complete.
+func (e *logEntry) replacedName() string {
+	return strings.TrimSuffix(e.name, dirSuffixes[future]) + dirSuffixes[deleting]
 }
 
 // renameDir durably renames a directory within a log directory.
@@ -368,21 +367,23 @@ func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 	return l
 }
 
-// Adopt makes a future log current if the partition has no current log and the controllers have assigned it to the future log's directory. This state
-// results from a crash between the two renames of Finish. If the source failed there, the replica was assigned back to it, and its renamed log is the
-// evidence. If the controllers do not track directories, the broker decides, but only if all are online. Adopt reports whether it adopted the log.
+// Adopt finishes a swap that stopped between its two renames, and reports whether it did. The evidence is the replaced log, or the assignment to the future
+// log's directory. If the controllers do not track directories, it is that all directories are online and none has a current log.
 func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
-	e, f := m.logs.entry(p), m.futureOf(p)
-	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
-	vacated := func(dir *directory) bool {
-		recovery, found := dir.deletedAt[p]
-		return dir.ID == where && found && dir.absent[p] != nil && recovery <= f.recovery
-	}
-	if e != nil || f == nil || f.parent.ID != where && !slices.ContainsFunc(m.dirs, vacated) && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
+	f := m.futureOf(p)
+	if f == nil || m.logs.entry(p) != nil {
 		return false, nil
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
+	vacated := slices.ContainsFunc(m.dirs, func(dir *directory) bool {
+		_, err := m.o.FS.Stat(m.o.FS.PathJoin(dir.Path, f.replacedName()))
+		return err == nil
+	})
+	if f.parent.ID != where && !vacated && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
+		return false, nil
+	}
 	id, _, err := checkpoint.ReadTopicID(m.o.FS, m.o.FS.PathJoin(f.parent.Path, f.name))
 	if err != nil || id != topic || f.gone {
 		return false, err

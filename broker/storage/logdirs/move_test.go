@@ -13,7 +13,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
@@ -296,7 +295,6 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 		mustSucceed(t, d.Moves.Cancel(p))
 		beginRepairCopy(t, d, p, data)
 	}
-	d.checkpointAll(checkpoint.HighWatermark)
 	armed.Store(true)
 	l, failure := d.Moves.Finish(p)
 	armed.Store(false)
@@ -318,7 +316,7 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 }
 
 // A future log replaces a missing log only if the source shows that a swap had begun.
-func TestIncompleteFutureLogIsNotAdopted(t *testing.T) {
+func TestFutureLogIsNotAdoptedWithoutASwap(t *testing.T) {
 	for name, lose := range map[string]func(vfs.FS) error{
 		"removed":       func(fs vfs.FS) error { return fs.RemoveAll("/a/moved-0") },
 		"older deleted": func(fs vfs.FS) error { return fs.Rename("/a/moved-0", "/a/"+dirName(part("moved", 0), deleting, dirA)) },
@@ -326,7 +324,6 @@ func TestIncompleteFutureLogIsNotAdopted(t *testing.T) {
 		o := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b")
 		d := mustOpenDirs(t, o)
 		p, _ := moving(t, d)
-		appendN(t, mustGet(t, d, p), 1, 1, 40, 2)
 		mustSucceed(t, d.Close(1), lose(o.FS))
 		d = mustOpenDirs(t, o)
 		if adopted, err := d.Moves.Adopt(p, topicA, dirA); adopted || err != nil {

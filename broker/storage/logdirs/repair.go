@@ -86,8 +86,7 @@ func (m *Moves) checkRepairSpace(e *logEntry, size int64) error {
 	}
 	if free-size < keep {
 		return fmt.Errorf("not enough disk space to repair %s: the copy needs %d bytes in log directory %s, which has %d bytes free and must keep %d free",
-			e.partition, size, e.parent.Path, free,
-			keep)
+			e.partition, size, e.parent.Path, free, keep)
 	}
 	return nil
 }

@@ -128,11 +128,8 @@ func (r *Retained) closeLog(l *storage.Log, k *RetainedLog) bool {
 	k.Transactions += len(l.Producers().Open())
 	k.LogStart, k.LogEnd, k.HighWatermark, k.Size = l.LogStart(), l.LogEnd(), l.HighWatermark(), l.Size()
 	intact, err := l.CloseWithoutSync()
-	if err != nil {
-		r.o.Logger.Warn("cannot close removed log", "partition", l.Partition().String(), "error", err)
-	}
+	r.logs.closedRemoved(l, err)
 	k.Whole, k.RecoveryPoint = intact, l.RecoveryPoint()
-	r.logs.clearPending(l)
 	return l.DirCreated()
 }
 

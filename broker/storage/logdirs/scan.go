@@ -101,7 +101,6 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 	case future:
 		return d.Moves.load(e)
 	case deleting:
-		e.parent.deletedAt[e.partition] = e.recovery
 		return d.Retained.load(e)
 	case stray:
 		d.Strays.load(e)
