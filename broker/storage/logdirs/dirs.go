@@ -174,7 +174,8 @@ type directory struct {
 	logs               int          // number of current logs; guarded by Dirs.mu
 
 	// absent holds the result of tailOf for the partitions that were in the checkpoints at startup, but had no directory. It does not change.
-	absent map[kafka.TopicPartition]*loss.Tail
+	absent  map[kafka.TopicPartition]*loss.Tail
+	deleted []string // the names of the deleted directories that were found at startup, which may have been removed since
 
 	// writing serializes writes to the checkpoint files.
 	writing     sync.Mutex

@@ -367,8 +367,8 @@ func (m *Moves) reinstate(e *logEntry, old *storage.Log) *storage.Log {
 	return l
 }
 
-// Adopt finishes a swap that stopped between its two renames, and reports whether it did. The evidence is the replaced log, or the assignment to the future
-// log's directory. If the controllers do not track directories, it is that all directories are online and none has a current log.
+// Adopt finishes a swap that stopped between its two renames, and reports whether it did. The assigned directory must have the future log or, if the
+// source has failed, the replaced one. If the controllers do not track directories, all of them must be online instead.
 func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.DirectoryID) (bool, error) {
 	f := m.futureOf(p)
 	if f == nil || m.logs.entry(p) != nil {
@@ -377,10 +377,7 @@ func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.D
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
-	vacated := slices.ContainsFunc(m.dirs, func(dir *directory) bool {
-		_, err := m.o.FS.Stat(m.o.FS.PathJoin(dir.Path, f.replacedName()))
-		return err == nil
-	})
+	vacated := slices.ContainsFunc(m.dirs, func(dir *directory) bool { return dir.ID == where && slices.Contains(dir.deleted, f.replacedName()) })
 	if f.parent.ID != where && !vacated && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
 		return false, nil
 	}

@@ -306,6 +306,9 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 	}
 	_ = d.Close(1)
 	d = mustOpenDirs(t, o)
+	for _, pending := range d.deleter.pending { // The controllers may be unreachable for longer than the deletion delay.
+		mustSucceed(t, o.FS.RemoveAll(pending.path))
+	}
 	_, err := d.Moves.Adopt(p, topicA, target)
 	mustSucceed(t, err)
 	if !bytes.Equal(storagetest.ReadAll(t, mustGet(t, d, p), 1<<20), data) {

@@ -101,6 +101,7 @@ func (d *Dirs) place(e *logEntry, kind dirKind) error {
 	case future:
 		return d.Moves.load(e)
 	case deleting:
+		e.parent.deleted = append(e.parent.deleted, e.name)
 		return d.Retained.load(e)
 	case stray:
 		d.Strays.load(e)
