@@ -101,6 +101,8 @@ type Loss struct {
 	LastMs  int64 `json:"last_ms"`
 	// Accepted is set in an unaccepted entry between the operator's request and the election.
 	Accepted bool `json:"accepted,omitempty"`
+	// OutdatedCopy is set in an unaccepted entry if the only in-sync replica has registered with a copy of its files. No log can then prove its end.
+	OutdatedCopy bool `json:"outdated_copy,omitempty"`
 	// LeaderEpoch is the epoch in which the partition of an unaccepted entry has no leader. After an election, it is the last epoch before the latest one.
 	LeaderEpoch kafka.LeaderEpoch `json:"leader_epoch,omitempty"`
 	// Overtaken is true if an unaccepted entry no longer keeps its partition offline, because the topic was deleted or a controller that does not know the

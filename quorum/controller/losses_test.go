@@ -267,3 +267,62 @@ func TestReportedLossesAreMergedAndListedInPages(t *testing.T) {
 		t.Errorf("without permission, clearing returns %s and reporting %s", code, reportCode)
 	}
 }
+
+func TestCopyOfTheOnlyInSyncReplicaWaitsForAnOperator(t *testing.T) {
+	older := func(req *kmsg.BrokerRegistrationRequest) { req.PreviousBrokerEpoch = 0 }
+	killed := func(*kmsg.BrokerRegistrationRequest) {}
+	otherDisk := func(req *kmsg.BrokerRegistrationRequest) {
+		req.PreviousBrokerEpoch, req.LogDirs = 0, [][16]byte{dir(1, 7)}
+	}
+	for _, test := range []struct {
+		name      string
+		fenced    bool // Only a previous incarnation that is not fenced, or was shutting down, is known to have served.
+		rival     string
+		unflushed bool
+		change    func(*kmsg.BrokerRegistrationRequest)
+		waits     bool
+	}{
+		{name: "an earlier epoch", change: older, waits: true},
+		{name: "an earlier epoch of an unflushed topic", unflushed: true, change: older, waits: true},
+		{name: "the rival", fenced: true, rival: "copy", change: killed, waits: true},
+		{name: "not the rival", rival: "elsewhere", change: killed},
+		{name: "a lost response", fenced: true, change: older},
+		{name: "a returned volume", change: otherDisk},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			s := newLostTails(t, twoInSync, tailReport{40, nil})
+			s.compare()
+			if test.fenced {
+				s.fence(1)
+			}
+			s.unflushed, s.in.Caller.Host = test.unflushed, "copy"
+			if test.rival != "" {
+				s.in.Rivals = map[kafka.BrokerID]string{1: test.rival}
+			}
+			s.restart(1, test.change)
+			s.in.Rivals = nil
+			s.compare()
+			if !test.waits {
+				s.wantLosses("")
+				return
+			}
+			s.restart(1, killed) // The copy now looks like the original.
+			s.compare()
+			s.wantLeader(kafka.NoLeader)
+			s.wantLosses("a-0 unaccepted-tail 40 and later")
+			s.alterLosses(loss.AcceptSubject, losses.All(s.in.Image))
+			s.compare()
+			s.wantLeader(1)
+			s.wantLosses("a-0 lost-tail 40 and later")
+		})
+	}
+}
+
+func TestCopyOfOneOfSeveralInSyncReplicasLosesNothing(t *testing.T) {
+	s := newFullOutage(t, image.MaxMetadataVersion, twoInSync)
+	s.bootClean(3)
+	s.boot(3, func(req *kmsg.BrokerRegistrationRequest) { req.PreviousBrokerEpoch = 0 })
+	s.bootClean(2)
+	s.wantLeader(2)
+	s.wantLosses("")
+}

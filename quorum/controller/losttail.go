@@ -23,6 +23,8 @@ type shortfall struct {
 	gap *loss.Gap
 	// lostTail is true if records after from are missing or, for all that the in-sync replicas know, may be.
 	lostTail bool
+	// outdated is true if the only in-sync replica has just registered as a copy. Its reports cannot show that, so the entry remembers it.
+	outdated bool
 	// onlyUnflushed is true if the topic has opted out of flushing, and the log has every record that was flushed.
 	onlyUnflushed bool
 	// givesUp is true if a replica that may have more committed records has not reported.
@@ -42,7 +44,7 @@ func (r logReports) shortfall(img *image.Image, part *image.Partition, leader ka
 	}
 	s.givesUp = s.givesUp && !r.containsEligible(part, leader)
 	s.from, s.gap = r.logs[leader].Last.Offset, r.logs[leader].Gap
-	inSync := slices.Concat(part.ISR, part.ELR, part.LastKnownELR)
+	inSync := knownInSync(part)
 	if len(inSync) == 0 {
 		inSync = without(part.Replicas, part.Adding)
 	}
@@ -73,6 +75,11 @@ func (r logReports) shortfall(img *image.Image, part *image.Partition, leader ka
 	return s
 }
 
+// knownInSync returns the replicas that had every committed record before their brokers restarted.
+func knownInSync(part *image.Partition) []kafka.BrokerID {
+	return slices.Concat(part.ISR, part.ELR, part.LastKnownELR)
+}
+
 // containsEligible reports whether a leader's log contains the whole log of an intact member of the ELR, and therefore every committed record. A witness
 // wins such a comparison if it has uncommitted records, as a former leader often does. A high watermark beyond the member's log proves that the member is not
 // intact.
@@ -97,7 +104,18 @@ func (p *partitionPass) lossOf(ref partitionRef, s shortfall, cause loss.Cause) 
 	if cause == loss.UnacceptedGap && s.gap != nil {
 		return ref.loss(cause, s.gap.From, kafka.NoOffset, p.wallMs), true
 	}
-	return ref.loss(cause, s.from, s.to, p.wallMs), cause == loss.UnacceptedTail && s.lostTail
+	l := ref.loss(cause, s.from, s.to, p.wallMs)
+	if !s.compared {
+		l.From = kafka.NoOffset
+	}
+	l.OutdatedCopy = cause == loss.UnacceptedTail && (s.outdated || p.awaitsOriginal(ref))
+	return l, cause == loss.UnacceptedTail && s.lostTail || l.OutdatedCopy
+}
+
+// awaitsOriginal reports whether a partition is offline because its only in-sync replica was replaced with a copy.
+func (p *partitionPass) awaitsOriginal(ref partitionRef) bool {
+	entry, _ := losses.Get(p.img, ref.loss(loss.UnacceptedTail, 0, 0, 0).Key)
+	return entry.OutdatedCopy && !entry.Overtaken
 }
 
 // withheldCauses are the causes of the entries that keep a partition offline. A partition can have both.
@@ -113,7 +131,7 @@ func (p *partitionPass) withheld(ref partitionRef) bool {
 
 // mayContinue reports whether an automatic election may cause the shortfall of a change. An acceptance covers no loss that starts before the reviewed one.
 func (p *partitionPass) mayContinue(ref partitionRef, c *partitionChange) bool {
-	if c.shortfall.onlyUnflushed || c.strategy == recoveryAggressive || p.topic.unclean {
+	if c.shortfall.onlyUnflushed && !p.awaitsOriginal(ref) || c.strategy == recoveryAggressive || p.topic.unclean {
 		return true
 	}
 	return !slices.ContainsFunc(withheldCauses, func(cause loss.Cause) bool {
@@ -124,16 +142,16 @@ func (p *partitionPass) mayContinue(ref partitionRef, c *partitionChange) bool {
 }
 
 // withhold records why a partition stays offline. It writes nothing if a repeated comparison has the same result.
-func (p *partitionPass) withhold(ref partitionRef, c *partitionChange) {
+func (p *partitionPass) withhold(ref partitionRef, part *image.Partition, s shortfall) {
 	for _, cause := range withheldCauses {
-		l, lost := p.lossOf(ref, c.shortfall, cause)
-		l.LeaderEpoch = c.old.LeaderEpoch
+		l, lost := p.lossOf(ref, s, cause)
+		l.LeaderEpoch = part.LeaderEpoch
 		old, found := losses.Get(p.img, l.Key)
 		if old.Overtaken {
 			p.addLossRecords(losses.Record(p.img, old.As(cause.AfterElection()))...)
 		}
 		switch {
-		case lost && (!found || old.From != l.From || old.To != l.To || old.LeaderEpoch != l.LeaderEpoch):
+		case lost && (!found || s.outdated || old.From != l.From || old.To != l.To || old.LeaderEpoch != l.LeaderEpoch):
 			p.addLossRecords(losses.Table.Put(l.Key, l))
 		case !lost && found:
 			p.addLossRecords(losses.Table.Delete(l.Key))

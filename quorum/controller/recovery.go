@@ -210,7 +210,7 @@ func RecoverLeaders(in Input, open []Recovery) (d Decision, retry []Recovery) {
 		}
 		c.electBest(in.Image, reports)
 		if !pass.mayContinue(ref, c) {
-			pass.withhold(ref, c)
+			pass.withhold(ref, part, c.shortfall)
 			continue
 		}
 		if best := reports.best(part); slices.Equal(c.candidates, []kafka.BrokerID{best}) {

@@ -61,7 +61,7 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 			pass.dead = id // checkRegistration allowed it to be replaced before its session expired
 		}
 		pass.noteFeatures(id, supportsLogRecovery(r.Features))
-		pass.restarted(id, restartOf(existing, req))
+		pass.restarted(id, restartOf(in, existing, req))
 	}
 	return append(pass.records, record.Message{Record: r, Version: level.RegisterBrokerVersion()}), r.BrokerEpoch, nil
 }

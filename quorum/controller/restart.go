@@ -18,10 +18,12 @@ type restart struct {
 	lost     map[string]bool
 	// rebooted is true if the retained records have had to survive a power loss.
 	rebooted bool
+	// outdated is true if the broker runs on a copy of its directories, and the previous incarnation has served from other files.
+	outdated bool
 }
 
 // restartOf evaluates what a registration states about the previous incarnation, which is nil if the broker is not registered.
-func restartOf(previous *image.Broker, req *kmsg.BrokerRegistrationRequest) restart {
+func restartOf(in Input, previous *image.Broker, req *kmsg.BrokerRegistrationRequest) restart {
 	if previous == nil {
 		return restart{}
 	}
@@ -30,13 +32,23 @@ func restartOf(previous *image.Broker, req *kmsg.BrokerRegistrationRequest) rest
 	}
 	flushed, ok := protocol.FlushedLogsIn(req)
 	if !ok || flushed.Epoch != previous.Epoch {
-		return restart{}
+		return restart{outdated: runsOnCopy(in, previous, req)}
 	}
 	r := restart{retained: true, rebooted: flushed.Rebooted, lost: map[string]bool{}}
 	for _, topic := range flushed.Except {
 		r.lost[topic] = true
 	}
 	return r
+}
+
+// runsOnCopy reports whether a broker claims a directory of the previous incarnation, although that one used other files. Either the two processes ran at
+// the same time, or the files are from an earlier epoch. The epoch is no proof if the previous incarnation may never have learned of its registration.
+func runsOnCopy(in Input, previous *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
+	host, contested := in.Rivals[previous.ID]
+	served := !previous.Fenced || previous.InControlledShutdown
+	older := req.Version >= 3 && req.PreviousBrokerEpoch >= 0 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) < previous.Epoch
+	shared := slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(previous.Directories, dir) })
+	return shared && (contested && host == in.Caller.Host || served && older)
 }
 
 // provesExit reports whether a registration shows that the previous incarnation has exited, so that its session need not expire. A broker that has not
@@ -59,6 +71,9 @@ func (p *partitionPass) restarted(id kafka.BrokerID, r restart) {
 
 func (p *partitionPass) restartReplica(id kafka.BrokerID, r restart, ref partitionRef, part *image.Partition) {
 	c := p.changeAs(removing(id), ref, part)
+	if r.outdated && len(without(knownInSync(part), []kafka.BrokerID{id})) == 0 { // No other replica can show what the copy lacks.
+		p.withhold(ref, part, shortfall{from: kafka.NoOffset, to: kafka.NoOffset, outdated: true})
+	}
 	switch {
 	case !r.retained, r.lost[ref.topic.Name], r.rebooted && !(p.rules.elr && c.recovers()):
 		c = p.changeAs(uncleanShutdown(id), ref, part)
