@@ -114,8 +114,8 @@ func (m *IncarnationFiles) removeFile(dir string) {
 
 // registered records the epoch of the broker's registration before the registration takes effect. It ignores the registration of an incarnation that
 // renew has replaced in the meantime.
-func (m *IncarnationFiles) registered(id kafka.UUID, epoch kafka.BrokerEpoch) error {
-	return m.write(func(now *incarnation.Record) {
+func (m *IncarnationFiles) registered(id kafka.UUID, epoch kafka.BrokerEpoch) {
+	m.writeOrRemove(func(now *incarnation.Record) {
 		if now.ID == id {
 			now.Register(epoch, m.unflushed)
 		}

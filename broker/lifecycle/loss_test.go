@@ -2,7 +2,10 @@ package lifecycle
 
 import (
 	"log/slog"
+	"syscall"
 	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"kvorum/broker/incarnation"
 	"kvorum/internal/kafka"
@@ -21,7 +24,7 @@ func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 		t.Fatal("one new incarnation must cover all logs that have not been served")
 	}
 	// A late response to the old incarnation and the request for controlled shutdown do not change the outcome.
-	if m.registered(old, 7) != nil || m.recordShutdown() != nil || !m.LossPending() {
+	if m.registered(old, 7); m.recordShutdown() != nil || !m.LossPending() {
 		t.Fatal("the loss is no longer pending")
 	}
 	ReadIncarnationFile(&dir)
@@ -29,7 +32,7 @@ func TestALossSurvivesACrashBeforeTheRegistration(t *testing.T) {
 	if s := incarnation.Begin(true, []incarnation.Directory{dir}, kafka.UUID{9}); s.ID != fresh || s.Resumes() || s.Previous != kafka.NoBrokerEpoch {
 		t.Errorf("the next start is %+v, want an unclean registration", s)
 	}
-	if m.registered(fresh, 11) != nil || m.LossPending() || !m.renew(kafka.UUID{4}, "a", true) {
+	if m.registered(fresh, 11); m.LossPending() || !m.renew(kafka.UUID{4}, "a", true) {
 		t.Error("a loss after the registration needs another incarnation")
 	}
 }
@@ -62,10 +65,28 @@ func TestUnflushedTopicsAreRememberedUntilTheControllersKnowOfTheirLoss(t *testi
 	}
 	m := run()
 	m.RecordUnflushed([]string{"later"})
-	if err := m.registered(start.ID, 11); err != nil {
-		t.Fatal(err)
-	}
+	m.registered(start.ID, 11)
 	if kill(); start.Previous != 11 || start.MayHaveLost("lazy") || !start.MayHaveLost("later") {
 		t.Errorf("got %+v, want a start that may have lost only the topic later", start)
+	}
+}
+
+// The earlier epoch would make the controllers take the directory for an outdated copy.
+func TestRegistrationThatCannotBeWrittenLeavesNoEarlierEpoch(t *testing.T) {
+	dir := incarnation.Directory{Path: t.TempDir(), ID: kafka.DirectoryID{2}}
+	start := incarnation.Start{ID: kafka.UUID{1}, Epoch: kafka.NoBrokerEpoch, Previous: 3}
+	m, err := WriteIncarnationFiles(vfs.Default, start, []incarnation.Directory{dir}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.fs = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpCreate {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	m.registered(start.ID, 7)
+	if ReadIncarnationFile(&dir); dir.Record != nil {
+		t.Errorf("the directory still has the record %+v", dir.Record)
 	}
 }

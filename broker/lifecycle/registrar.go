@@ -203,9 +203,7 @@ func (r *Registrar) register(ctx context.Context, renewed kafka.UUID) {
 	r.lastResponse.Store(new(time.Now()))
 	resp := body.(*kmsg.BrokerRegistrationResponse)
 	if resp.ErrorCode == 0 {
-		if err := r.memories.registered(req.IncarnationID, kafka.BrokerEpoch(resp.BrokerEpoch)); err != nil {
-			r.logger.Error("cannot persist the registration; the broker must register again if it is killed", "error", err)
-		}
+		r.memories.registered(req.IncarnationID, kafka.BrokerEpoch(resp.BrokerEpoch))
 	}
 	_, decommissioned := protocol.Tagged(&resp.UnknownTags, owntag.Decommissioned)
 	r.Notify(core.Registered{Epoch: kafka.BrokerEpoch(resp.BrokerEpoch), Code: errcode.Code(resp.ErrorCode), Decommissioned: decommissioned})

@@ -42,8 +42,8 @@ type Input struct {
 	Sessions *Sessions
 	// Faults holds the confirmed faults of brokers that are not fenced.
 	Faults Faults
-	// Rivals maps each broker whose ID a second running process claims to the host of that process.
-	Rivals map[kafka.BrokerID]string
+	// Clones maps each broker whose ID and directories a second running process claims to the host of that process.
+	Clones map[kafka.BrokerID]string
 	// Logs holds the log ends that replicas have just reported. It is nil if no reports were requested.
 	Logs LogEnds
 	// StaticMinISRs holds the min.insync.replicas in the brokers' config files, for a request for which NeedsStaticMinISRs is true.

@@ -271,6 +271,10 @@ func TestReportedLossesAreMergedAndListedInPages(t *testing.T) {
 func TestCopyOfTheOnlyInSyncReplicaWaitsForAnOperator(t *testing.T) {
 	older := func(req *kmsg.BrokerRegistrationRequest) { req.PreviousBrokerEpoch = 0 }
 	killed := func(*kmsg.BrokerRegistrationRequest) {}
+	var epoch kafka.BrokerEpoch
+	snapshot := func(req *kmsg.BrokerRegistrationRequest) {
+		protocol.SetFlushedLogs(req, protocol.FlushedLogs{Epoch: epoch, Rebooted: true})
+	}
 	otherDisk := func(req *kmsg.BrokerRegistrationRequest) {
 		req.PreviousBrokerEpoch, req.LogDirs = 0, [][16]byte{dir(1, 7)}
 	}
@@ -285,6 +289,8 @@ func TestCopyOfTheOnlyInSyncReplicaWaitsForAnOperator(t *testing.T) {
 		{name: "an earlier epoch", change: older, waits: true},
 		{name: "an earlier epoch of an unflushed topic", unflushed: true, change: older, waits: true},
 		{name: "the rival", fenced: true, rival: "copy", change: killed, waits: true},
+		{name: "a disk snapshot of the running broker", fenced: true, rival: "copy", change: snapshot, waits: true},
+		{name: "a reboot", fenced: true, change: snapshot},
 		{name: "not the rival", rival: "elsewhere", change: killed},
 		{name: "a lost response", fenced: true, change: older},
 		{name: "a returned volume", change: otherDisk},
@@ -297,10 +303,11 @@ func TestCopyOfTheOnlyInSyncReplicaWaitsForAnOperator(t *testing.T) {
 			}
 			s.unflushed, s.in.Caller.Host = test.unflushed, "copy"
 			if test.rival != "" {
-				s.in.Rivals = map[kafka.BrokerID]string{1: test.rival}
+				s.in.Clones = map[kafka.BrokerID]string{1: test.rival}
 			}
+			epoch = s.in.Image.Broker(1).Epoch
 			s.restart(1, test.change)
-			s.in.Rivals = nil
+			s.in.Clones = nil
 			s.compare()
 			if !test.waits {
 				s.wantLosses("")

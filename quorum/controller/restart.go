@@ -30,9 +30,12 @@ func restartOf(in Input, previous *image.Broker, req *kmsg.BrokerRegistrationReq
 	if req.Version >= 3 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) == previous.Epoch || planted.Is(planted.IgnoreUncleanShutdown) {
 		return restart{retained: true}
 	}
+	if runsOnCopy(in, previous, req) {
+		return restart{outdated: true}
+	}
 	flushed, ok := protocol.FlushedLogsIn(req)
 	if !ok || flushed.Epoch != previous.Epoch {
-		return restart{outdated: runsOnCopy(in, previous, req)}
+		return restart{}
 	}
 	r := restart{retained: true, rebooted: flushed.Rebooted, lost: map[string]bool{}}
 	for _, topic := range flushed.Except {
@@ -44,11 +47,15 @@ func restartOf(in Input, previous *image.Broker, req *kmsg.BrokerRegistrationReq
 // runsOnCopy reports whether a broker claims a directory of the previous incarnation, although that one used other files. Either the two processes ran at
 // the same time, or the files are from an earlier epoch. The epoch is no proof if the previous incarnation may never have learned of its registration.
 func runsOnCopy(in Input, previous *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
-	host, contested := in.Rivals[previous.ID]
+	host, cloned := in.Clones[previous.ID]
 	served := !previous.Fenced || previous.InControlledShutdown
 	older := req.Version >= 3 && req.PreviousBrokerEpoch >= 0 && kafka.BrokerEpoch(req.PreviousBrokerEpoch) < previous.Epoch
-	shared := slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(previous.Directories, dir) })
-	return shared && (contested && host == in.Caller.Host || served && older)
+	return SharesDirectory(previous, req) && (cloned && host == in.Caller.Host && !provesExit(previous, req) || served && older)
+}
+
+// SharesDirectory reports whether a registration claims one of a broker's log directories.
+func SharesDirectory(b *image.Broker, req *kmsg.BrokerRegistrationRequest) bool {
+	return slices.ContainsFunc(req.LogDirs, func(dir [16]byte) bool { return slices.Contains(b.Directories, dir) })
 }
 
 // provesExit reports whether a registration shows that the previous incarnation has exited, so that its session need not expire. A broker that has not

@@ -48,7 +48,9 @@ func newBalancedCore(tb testing.TB, brokers, partitions int, epochBase kafka.Lea
 	log := &benchLog{tb: tb}
 	log.put(&record.FeatureLevelRecord{Name: image.FeatureMetadataVersion, FeatureLevel: int16(simLevel)}, 0)
 	for id := range kafka.BrokerID(brokers) {
-		log.put(&record.RegisterBrokerRecord{BrokerID: id, IncarnationID: kafka.UUID{1, 15: byte(id)}, BrokerEpoch: kafka.BrokerEpoch(id + 1)}, 3)
+		log.put(&record.RegisterBrokerRecord{
+			BrokerID: id, IncarnationID: kafka.UUID{1, 15: byte(id)}, BrokerEpoch: kafka.BrokerEpoch(id + 1), LogDirs: []kafka.DirectoryID{{2, 15: byte(id)}},
+		}, 3)
 	}
 	random, used := rand.New(rand.NewPCG(1, 2)), brokers-max(brokers/100, 1)
 	for i := range partitions {

@@ -38,7 +38,7 @@ func (c *Core) input(caller controller.Caller) controller.Input {
 		NextOffset:   c.next,
 		KRaftVersion: c.kraft,
 		Faults:       c.failover.faults,
-		Rivals:       c.rivals.confirmed,
+		Clones:       c.rivals.clones,
 		Sessions:     c.sessions,
 		Settings:     &c.cfg.Settings,
 		Memo:         &c.memo,

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/quorum/controller"
 )
 
 // A registration is also rejected as a duplicate after every crash, until the previous session expires. Only a later heartbeat of the registered process
@@ -24,6 +25,8 @@ type rival struct {
 	against         kafka.BrokerEpoch
 	sinceMs, lastMs int64
 	host            string
+	// clone is true if the process claims a directory of that broker.
+	clone bool
 }
 
 // rivals holds the soft state of the active controller about duplicate broker IDs. It has at most one entry for each registered broker.
@@ -31,14 +34,16 @@ type rivals struct {
 	rejected map[kafka.BrokerID]rival
 	// confirmed maps a broker to the host of its rival. It is published and never modified.
 	confirmed map[kafka.BrokerID]string
+	// clones has the confirmed rivals that claim a directory of their broker.
+	clones map[kafka.BrokerID]string
 }
 
 // noteRival records a registration that was rejected as a duplicate.
 func (c *Core) noteRival(req *kmsg.BrokerRegistrationRequest, host string) {
 	id := kafka.BrokerID(req.BrokerID)
 	r, known := c.rivals.rejected[id]
-	if epoch := c.pending.Broker(id).Epoch; !known || r.against != epoch {
-		r = rival{against: epoch, sinceMs: c.now, host: host}
+	if b := c.pending.Broker(id); !known || r.against != b.Epoch {
+		r = rival{against: b.Epoch, sinceMs: c.now, host: host, clone: controller.SharesDirectory(b, req)}
 	}
 	r.lastMs = c.now
 	if c.rivals.rejected == nil {
@@ -53,6 +58,7 @@ func (c *Core) judgeRivals(alive kafka.BrokerID) {
 		return
 	}
 	confirmed := map[kafka.BrokerID]string{}
+	c.rivals.clones = map[kafka.BrokerID]string{}
 	for id, r := range c.rivals.rejected {
 		_, known := c.rivals.confirmed[id]
 		switch b := c.pending.Broker(id); {
@@ -60,6 +66,9 @@ func (c *Core) judgeRivals(alive kafka.BrokerID) {
 			delete(c.rivals.rejected, id)
 		case known, id == alive && c.now >= r.sinceMs+rivalGraceMs:
 			confirmed[id] = r.host
+			if r.clone {
+				c.rivals.clones[id] = r.host
+			}
 		}
 	}
 	if !maps.Equal(confirmed, c.rivals.confirmed) {

@@ -31,9 +31,19 @@ func TestOnlyTwoRunningProcessesAreRivals(t *testing.T) {
 	expect("a restart whose previous process had a heartbeat in flight", "")
 	after(0, first)
 	expect("both processes run", "10.0.0.9")
+	if len(c.core.input(controller.Caller{}).Clones) > 0 {
+		t.Error("a process with its own directories counts as a clone")
+	}
 	after(rivalTimeoutMs-1, second)
 	after(rivalTimeoutMs-1, other)
 	expect("the second process keeps trying", "10.0.0.9")
 	after(1, other)
 	expect("the second process has stopped", "")
+
+	second.LogDirs = [][16]byte{{2, 15: 1}}
+	after(0, second)
+	after(rivalGraceMs, first)
+	if got := c.core.input(controller.Caller{}).Clones; got[1] != "10.0.0.9" {
+		t.Errorf("a process with the broker's directory: got the clones %v", got)
+	}
 }

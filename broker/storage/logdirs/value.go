@@ -120,13 +120,13 @@ func ValueIn(fs vfs.FS, logDir string, key sidecar.Key, into any) error {
 }
 
 // endIncarnation keeps the broker from resuming its incarnation if a journal has lost its values, because its leaders then do not know which replicas they
-// must wait for. It must precede the first write of the journal, which removes the evidence.
+// must wait for, or if Apache Kafka has run since. It must precede the first write of the journal, which removes the evidence.
 func (d *Dirs) endIncarnation(dir *directory) error {
 	files := d.sidecars(dir)
-	if _, err := d.o.FS.Stat(files.At(sidecar.Incarnation.Name)); !dir.journal.ValuesLost || errors.Is(err, iofs.ErrNotExist) {
+	if _, err := d.o.FS.Stat(files.At(sidecar.Incarnation.Name)); !dir.journal.ValuesLost && !dir.journal.ByKafka || errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}
-	d.o.Logger.Warn("the journal has lost the pending ISR changes, so the broker must register again", "path", dir.Path)
+	d.o.Logger.Warn("Apache Kafka has run or the journal has lost the pending ISR changes, so the broker must register again", "path", dir.Path)
 	return files.RemoveDurably(sidecar.Incarnation.Name)
 }
 

@@ -108,6 +108,16 @@ func TestCorruptISRJournalOfAnEarlierReleaseEndsTheIncarnation(t *testing.T) {
 	}
 }
 
+func TestVisitOfApacheKafkaEndsTheIncarnation(t *testing.T) {
+	x := newLedger(t)
+	x.stop()
+	mustSucceed(t, vfs.Replace(x.mem, "/a/"+sidecar.Incarnation.Name, nil))
+	x.visit()
+	if mustOpenDirs(t, dirsOptions(t, x.mem, "/a")); canResume(x.mem) {
+		t.Error("the broker would report the epoch from before the visit")
+	}
+}
+
 func TestDamagedJournalNeverYieldsAnEarlierValue(t *testing.T) {
 	const path = "/a/kvorum-journal"
 	mem := diskWith(t, nil)
