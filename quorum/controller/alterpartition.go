@@ -183,7 +183,7 @@ func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition,
 		return errcode.InvalidRequest
 	case recovery == image.Recovering && part.Recovery == image.Recovered:
 		return errcode.InvalidRequest
-	case slices.ContainsFunc(isr, p.ineligible):
+	case slices.ContainsFunc(isr, p.ineligible), p.addsUnreportedDisk(part, ids):
 		return errcode.IneligibleReplica
 	}
 	return errcode.None
@@ -194,6 +194,14 @@ func (p *partitionPass) checkAlter(sender kafka.BrokerID, part *image.Partition,
 func (p *partitionPass) ineligible(m memberEpoch) bool {
 	b := p.img.Broker(m.id)
 	return !b.Active() && !planted.Is(planted.AdmitFenced) || m.epoch != kafka.NoBrokerEpoch && m.epoch != b.Epoch && !planted.Is(planted.IgnoreBrokerEpochs)
+}
+
+// addsUnreportedDisk reports whether an ISR adds a kvorum replica that has yet to report its new directory. That report would remove it from the ISR again.
+func (p *partitionPass) addsUnreportedDisk(part *image.Partition, isr []kafka.BrokerID) bool {
+	return slices.ContainsFunc(without(isr, part.ISR), func(id kafka.BrokerID) bool {
+		b, dir := p.img.Broker(id), part.Directory(id)
+		return b != nil && supportsLogRecovery(b.Features) && dir != kafka.DirectoryLost && !b.HasDirectory(dir)
+	})
 }
 
 func hasDuplicates(ids []kafka.BrokerID) bool {

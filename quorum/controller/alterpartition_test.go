@@ -104,6 +104,22 @@ func TestAlterPartitionRejectsStaleBrokerEpoch(t *testing.T) {
 	}
 }
 
+func TestReplicaOnANewDiskJoinsTheISROnlyOnce(t *testing.T) {
+	s := newFullOutage(t, image.MaxMetadataVersion, nil)
+	s.bootClean(3)
+	s.boot(1, func(req *kmsg.BrokerRegistrationRequest) { req.LogDirs = [][16]byte{dir(1, 1)} })
+	expand := func() errcode.Code {
+		req, _ := alterRequest(s.world, 3, "a", 3, 1)
+		_, resp := AlterPartition(s.in, req)
+		return errcode.Code(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	before := expand()
+	s.assign(1, dir(1, 1), s.key.Topic, 0)
+	if after := expand(); before != errcode.IneligibleReplica || after != errcode.None {
+		t.Errorf("got %v before the report of the directory, and %v after it", before, after)
+	}
+}
+
 func TestAlterPartitionShrinksAndExpandsISR(t *testing.T) {
 	for level, wantEpoch := range map[image.MetadataVersion]kafka.LeaderEpoch{7: 1, 11: 1, 12: 0, 21: 0, 30: 0} {
 		for _, version := range []int16{2, 3} {
