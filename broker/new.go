@@ -13,6 +13,7 @@ import (
 
 	"kvorum/broker/controllers"
 	"kvorum/broker/handler"
+	"kvorum/broker/incarnation"
 	"kvorum/broker/lifecycle"
 	"kvorum/broker/lifecycle/core"
 	"kvorum/broker/metadata"
@@ -88,6 +89,7 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg.ShutdownTimeout = cmp.Or(cfg.ShutdownTimeout, DefaultShutdownTimeout)
 	b := &Broker{
 		cfg: cfg, startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
+		identity: incarnation.Start{Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch},
 	}
 	b.logger = external.RedactingLogger(cfg.Logger, b.Redact).With("component", "broker")
 	if err := b.assemble(ctx); err != nil {

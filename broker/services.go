@@ -276,7 +276,7 @@ func (b *Broker) closeDirs() error {
 	if b.dirs == nil {
 		return nil
 	}
-	epoch := b.identity.Previous
+	epoch := max(b.identity.Epoch, b.identity.Previous) // A start can end before the registrar knows the resumed epoch.
 	if b.registrar.Epoch() != kafka.NoBrokerEpoch {
 		epoch = b.registrar.Epoch()
 	}

@@ -124,7 +124,7 @@ func cleanEpoch(dirs []Directory) kafka.BrokerEpoch {
 		switch {
 		case d.Synced:
 			continue // this directory has no clean shutdown marker
-		case !d.Clean, seen && d.CleanEpoch != epoch:
+		case !d.Clean, seen && d.CleanEpoch != epoch, d.Record != nil && d.CleanEpoch < d.Record.Epoch: // An outdated epoch would denote a copy.
 			return kafka.NoBrokerEpoch
 		}
 		epoch, seen = d.CleanEpoch, true

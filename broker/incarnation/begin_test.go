@@ -82,6 +82,7 @@ func TestIncarnationAfterEachStart(t *testing.T) {
 		{"shut down without a registration", both(clean(none)), fresh, none, none, "not registered"},
 		{"shut down after a rejected registration", both(func(f *Directory) { clean(50)(f); f.Record.Epoch = none }), fresh, none, 50, "did not succeed"},
 		{"shut down by another program", both(clean(90)), fresh, none, 90, "another program"},
+		{"shut down with an outdated epoch", both(clean(30)), fresh, none, none, "another program"},
 		{"clean shutdown of an earlier version", both(func(f *Directory) { clean(40)(f); f.Record = nil }), fresh, none, 40, "does not record"},
 		{"earlier version killed", both(func(f *Directory) { f.Record = nil }), fresh, none, none, "does not record"},
 		{"no boot ID", both(func(f *Directory) { f.Place = Place{} }), fresh, none, none, "does not report a boot ID"},
