@@ -28,9 +28,7 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
 		if where, ok := ps.dirs.DirectoryOf(p.name); ok && where == dir {
-			if p.rebuild.StopMove() {
-				ps.dirAssignments.assign(p, dir) // the controllers may already have the move's target directory on record
-			}
+			p.rebuild.StopMove() // This reports the failed directory even if a swap finishes while end waits for it.
 			p.end(errcode.KafkaStorageError.Err())
 			ps.losses.remove(p)
 		}

@@ -182,6 +182,21 @@ func TestMoveIsCanceled(t *testing.T) {
 	w.mustProduce("orders", 1)
 }
 
+// A replica that stayed assigned to the target could not join the ISR if that directory failed.
+func TestMoveThatALossInterruptsReportsTheRealDirectory(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.run()
+	w.createLocalTopic("orders", 1)
+	w.mustProduce("orders", 3)
+	w.move("orders", second.Path)
+	target := w.nextAssignment()
+	p := w.ps.known(tp("orders", 0))
+	p.end(p.errHeld())
+	if got := w.nextAssignment(); target != second.ID || got != directory {
+		t.Errorf("the broker reported %s and then %s", target, got)
+	}
+}
+
 // TestMoveResumesAfterRestart checks that nothing is reported to the controllers if the image already has the new directory, and that newer records
 // are copied before the swap.
 func TestMoveResumesAfterRestart(t *testing.T) {

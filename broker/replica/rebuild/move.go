@@ -61,9 +61,7 @@ func (r *Replica) MoveTo(to kafka.DirectoryID) error {
 		if future.ID == to {
 			return nil
 		}
-		if r.StopMove() {
-			r.p.AssignDirectory(at)
-		}
+		r.StopMove()
 		r.client.Log.Info("log directory move canceled", "partition", name, "to", future.Path)
 		if err := r.removeCopy(); err != nil {
 			return err
@@ -101,14 +99,20 @@ func (r *Replica) addMove(m *Move, path string) {
 	loop.Wake(r.wake)
 }
 
-// StopMove stops copying the replica, but leaves the future log on disk. reported is true if the controllers may have recorded the target as the replica's
-// directory.
-func (r *Replica) StopMove() (reported bool) {
+// StopMove stops copying the replica, but leaves the future log on disk. If the controllers may have recorded a target that the replica has not reached,
+// it reports the real directory.
+func (r *Replica) StopMove() {
 	r.mu.Lock()
-	defer r.mu.Unlock()
 	m := r.moves[r]
 	delete(r.moves, r)
-	return m != nil && m.reported
+	reported := m != nil && m.reported
+	r.mu.Unlock()
+	if !reported {
+		return
+	}
+	if at, ok := r.dirs.DirectoryOf(r.p.Name()); ok && at != m.to {
+		r.p.AssignDirectory(at)
+	}
 }
 
 // Moves returns the moves in progress, in no particular order.
@@ -159,11 +163,7 @@ func (m *Move) Advance(ctx context.Context) int {
 	switch {
 	case errors.Is(err, logdirs.ErrNoLog):
 		// The future log's directory has failed, or the partition was removed from this broker.
-		if r.StopMove() {
-			if at, ok := r.dirs.DirectoryOf(name); ok {
-				r.p.AssignDirectory(at)
-			}
-		}
+		r.StopMove()
 		r.client.Log.Warn("log directory move failed", "partition", name, "error", err)
 	case err != nil && !errors.Is(err, errMoveCanceled):
 		m.failures++
