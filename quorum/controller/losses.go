@@ -97,6 +97,9 @@ func alterLosses(in Input, req *protocol.DocumentRequest) (d Decision, _ *errcod
 		awaitsOperator := l.Cause.Unaccepted() && !l.Overtaken // CheckChange has compared l with the table.
 		switch {
 		case !losses.Table.Has(in.Image, l.Key):
+		case req.Subject == loss.AcceptSubject && awaitsOperator && hasClone(in, l):
+			return Decision{}, errcode.New(errcode.InvalidRequest, "Two processes claim a broker of partition %s, and the registered one may be an "+
+				"outdated copy. Run `kvorum cluster health`, and stop the copy before you accept the loss.", l.Subject())
 		case req.Subject == loss.AcceptSubject:
 			if l.Accepted = true; awaitsOperator {
 				d.Records = append(d.Records, losses.Table.Put(l.Key, l))
@@ -109,4 +112,12 @@ func alterLosses(in Input, req *protocol.DocumentRequest) (d Decision, _ *errcod
 		}
 	}
 	return d, nil
+}
+
+// hasClone reports whether a second process claims a replica of the partition of an unaccepted loss. That process may have the missing records.
+func hasClone(in Input, l loss.Loss) bool {
+	return slices.ContainsFunc(in.Image.Partition(l.TopicID, l.Partition).Replicas, func(id kafka.BrokerID) bool {
+		_, cloned := in.Clones[id]
+		return cloned
+	})
 }

@@ -317,6 +317,11 @@ func TestCopyOfTheOnlyInSyncReplicaWaitsForAnOperator(t *testing.T) {
 			s.compare()
 			s.wantLeader(kafka.NoLeader)
 			s.wantLosses("a-0 unaccepted-tail 40 and later")
+			s.in.Clones = map[kafka.BrokerID]string{1: "original"}
+			if _, code := s.alterLosses(loss.AcceptSubject, losses.All(s.in.Image)); code != errcode.InvalidRequest {
+				t.Fatalf("got %v for an acceptance while the original is waiting", code)
+			}
+			s.in.Clones = nil
 			s.alterLosses(loss.AcceptSubject, losses.All(s.in.Image))
 			s.compare()
 			s.wantLeader(1)
