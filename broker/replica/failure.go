@@ -28,8 +28,10 @@ func (ps *Partitions) TopicConfig(topic string) storage.LogConfig {
 func (ps *Partitions) DirectoryFailed(dir kafka.DirectoryID) {
 	for _, p := range ps.Hosted() {
 		if where, ok := ps.dirs.DirectoryOf(p.name); ok && where == dir {
-			p.rebuild.StopMove() // This reports the failed directory even if a swap finishes while end waits for it.
 			p.end(errcode.KafkaStorageError.Err())
+			if now, _ := ps.dirs.DirectoryOf(p.name); now != dir { // A swap has just finished, but the controllers must still learn that the replica is offline.
+				ps.dirAssignments.assign(p, dir)
+			}
 			ps.losses.remove(p)
 		}
 	}

@@ -197,6 +197,22 @@ func TestMoveThatALossInterruptsReportsTheRealDirectory(t *testing.T) {
 	}
 }
 
+// The end of a move may have reported the old log's directory, which the image does not show yet.
+func TestReplacedLogReportsTheDirectoryThatTheImageHas(t *testing.T) {
+	w := newMultiDirWorld(t, second)
+	w.run()
+	w.createLocalTopic("orders", 1)
+	w.mustProduce("orders", 3)
+	p := w.ps.known(tp("orders", 0))
+	_, err := w.dirs.KeepAsStray(p.Log())
+	if err := p.replaceLog(assignment{state: w.image.Partition(topicID("orders"), 0)}, err); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.nextAssignment(); got != directory {
+		t.Errorf("the broker reported %s", got)
+	}
+}
+
 // TestMoveResumesAfterRestart checks that nothing is reported to the controllers if the image already has the new directory, and that newer records
 // are copied before the swap.
 func TestMoveResumesAfterRestart(t *testing.T) {

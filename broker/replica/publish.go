@@ -299,7 +299,8 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	}
 	p.log.Store(l)
 	ps.journal.read(p.logDirectory())
-	if to, moving := p.rebuild.ResumeMove(); !moving || to != wanted { // otherwise the controllers already know the move's target
+	at, _ := ps.dirs.DirectoryOf(p.name)
+	if to, moving := p.rebuild.ResumeMove(); at != wanted && (!moving || to != wanted) { // otherwise the controllers know the directory or the move's target
 		ps.reportDirectory(p, a, im)
 	}
 	return nil
@@ -313,13 +314,13 @@ func usable(assigned kafka.DirectoryID) kafka.DirectoryID {
 	return assigned
 }
 
-// reportDirectory reports the log directory that holds a replica to the controllers, if the image has a different one.
+// reportDirectory reports the log directory that holds a replica to the controllers. That replaces any report that the image does not show yet.
 func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Image) {
 	if a.state.Directory(ps.self) == kafka.DirectoryLost && p.Log().Deletions().Note().Overcompacted() {
 		ps.dirs.MarkRepairNeeded() // A restart must not make the replica eligible, so restoreDirAssignment decides.
 		return
 	}
-	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && dir != a.state.Directory(ps.self) && !im.MetadataVersion().Before(image.MV37IV2) {
+	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && !im.MetadataVersion().Before(image.MV37IV2) {
 		ps.dirAssignments.assign(p, dir)
 	}
 }
