@@ -108,12 +108,8 @@ func TestARemountLeavesOnlyFlushedReplicasEligible(t *testing.T) {
 	}
 	o := newOperator(t, cluster.FormatSixProcesses(t.Context(), t, cluster.PlantedBinary(t)))
 	victim, intact, behind := o.Brokers[0], o.Brokers[1], o.Brokers[2]
-	mount := func() (journal string) { // The simulated boot ID changes only if a journal is used again after a loss.
-		journal = t.TempDir()
-		victim.Wrap = slices.Concat(inOwnMountNamespace, []string{"env", "KVORUM_POWERLOSS=" + journal})
-		return journal
-	}
-	journal := mount()
+	journal := t.TempDir()
+	victim.Wrap = slices.Concat(inOwnMountNamespace, []string{"env", "KVORUM_POWERLOSS=" + journal})
 	o.Start(o.ctx)
 	o.Must(o.ctx, "kvorum topic create flushed --partitions 1")
 	o.Must(o.ctx, "kvorum topic create lazy --partitions 1 -c kvorum.flush.before.ack=false")
@@ -125,7 +121,8 @@ func TestARemountLeavesOnlyFlushedReplicasEligible(t *testing.T) {
 	cluster.Kill(intact, victim)
 	_, err := powerloss.Lose(journal, rand.New(rand.NewPCG(1, 0)))
 	o.NoError(err)
-	mount()
+	// The count of losses is the simulated boot ID. The rest of the journal must stay, because it hides the inode change times that the simulation causes.
+	o.NoError(os.Remove(filepath.Join(journal, "losses")))
 
 	victim.Start(t)
 	o.Eventually("the flushed replica leads", func(ctx context.Context) error {
