@@ -194,14 +194,22 @@ func (to *topic) trim() {
 	})
 }
 
+// rollPatience is how long compact waits before it appends again. A broker on a slow machine postpones a roll by age until a later append.
+const rollPatience = 15 * time.Second
+
 // compact enables compaction, and waits until every replica has removed the value of the deleted key. Only a later round purges the tombstone.
 func (to *topic) compact(purge bool) {
 	to.f.t.Helper()
 	to.compacts = true
 	to.f.setConfig(to.name, "cleanup.policy", "compact")
+	written := time.Now()
 	for _, p := range to.partitions {
 		for _, id := range p.replicas {
 			to.f.Eventually("the compaction of "+p.String(), func(ctx context.Context) error {
+				if time.Since(written) > rollPatience {
+					to.write(to.plain)
+					written = time.Now()
+				}
 				got, err := p.on(id).readAll(ctx, readUncommitted)
 				if slices.ContainsFunc(got, func(r *kgo.Record) bool { return string(r.Key) == "deleted" && (purge || r.Value != nil) }) {
 					return fmt.Errorf("broker %d still has the deleted key", id)
