@@ -107,10 +107,7 @@ func (r *Replica) StopMove() {
 	delete(r.moves, r)
 	reported := m != nil && m.reported
 	r.mu.Unlock()
-	if !reported {
-		return
-	}
-	if at, ok := r.dirs.DirectoryOf(r.p.Name()); ok && at != m.to {
+	if at, ok := r.dirs.DirectoryOf(r.p.Name()); reported && ok && at != m.to {
 		r.p.AssignDirectory(at)
 	}
 }

@@ -126,7 +126,9 @@ func (d *Dirs) endIncarnation(dir *directory) error {
 	if _, err := d.o.FS.Stat(files.At(sidecar.Incarnation.Name)); !dir.journal.ValuesLost && !dir.journal.ByKafka || errors.Is(err, iofs.ErrNotExist) {
 		return nil
 	}
-	d.o.Logger.Warn("Apache Kafka has run or the journal has lost the pending ISR changes, so the broker must register again", "path", dir.Path)
+	if dir.journal.ValuesLost {
+		d.o.Logger.Warn("the journal has lost the pending ISR changes, so the broker must register again", "path", dir.Path)
+	}
 	return files.RemoveDurably(sidecar.Incarnation.Name)
 }
 
