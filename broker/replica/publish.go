@@ -233,7 +233,7 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 		}
 		p.cold.Store(c)
 		if !ps.unconfirmed.Load() {
-			_ = ps.restoreRetained(p) // openLog retries, and fails if the log cannot be restored
+			_, _ = ps.dirs.Restore(tp, p.topicID) // openLog retries, and fails if the log cannot be restored
 		}
 		if !ps.dirs.Unopened(tp) {
 			p.ensureOpen() // creating a new log is cheap
@@ -267,7 +267,7 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 		if !core.MayCreateLog(unconfirmed) {
 			return errUnconfirmed
 		}
-		if err := ps.restoreRetained(p); err != nil {
+		if _, err := ps.dirs.Restore(p.name, p.topicID); err != nil { // Other replicas may rely on a retained log, so no new one takes its place.
 			return err
 		}
 	}
@@ -286,7 +286,10 @@ func (ps *Partitions) openLog(p *Partition, a assignment, im *image.Image, set *
 	if errcode.CodeOf(err) == errcode.InconsistentTopicID && !unconfirmed {
 		p.missing(expected)
 		ps.logger.Warn("log has a different topic ID or none, renaming it to a stray", "partition", p.name, "error", err)
-		if err := errors.Join(ps.dirs.Stray(p.name), ps.restoreRetained(p)); err != nil {
+		if err := ps.dirs.Stray(p.name); err != nil {
+			return err
+		}
+		if _, err := ps.dirs.Restore(p.name, p.topicID); err != nil {
 			return err
 		}
 		l, err = ps.dirs.Create(p.name, p.topicID, config, where)
@@ -323,14 +326,4 @@ func (ps *Partitions) reportDirectory(p *Partition, a assignment, im *image.Imag
 	if dir, ok := ps.dirs.DirectoryOf(p.name); ok && !im.MetadataVersion().Before(image.MV37IV2) {
 		ps.dirAssignments.assign(p, dir)
 	}
-}
-
-// restoreRetained restores the log that was retained when the partition's topic was deleted, if there is one. Other replicas may rely on its records, so no
-// new log is created in its place if the restore fails.
-func (ps *Partitions) restoreRetained(p *Partition) error {
-	_, err := ps.dirs.Restore(p.name, p.topicID)
-	if err != nil {
-		ps.logger.Error("cannot restore the retained log of a deleted topic", "partition", p.name, "error", err)
-	}
-	return err
 }
