@@ -245,9 +245,6 @@ func (ps *Partitions) readPartition(o *FetchOptions, in *FetchPartition, maxByte
 	}
 	r, err := p.read(o, in, maxBytes, minOne)
 	if err != nil {
-		if !o.isFollower() && p.awaitsRepair(err, in.Offset) {
-			r.Remote, err = true, errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is being repaired", in.Offset, p.name)
-		}
 		r.Records.Release()
 		failed := failedFetch(ps.failed(p, err))
 		failed.Note = r.Note
@@ -302,7 +299,10 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 	}
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
-		err = p.readRecords(o, &r, maxBytes, minOne)
+		began := p.Log().Corruptions().Revision()
+		if err = p.readRecords(o, &r, maxBytes, minOne); !o.isFollower() && p.awaitsRepair(err, in.Offset, began) {
+			r.Remote, err = true, errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is being repaired", in.Offset, p.name)
+		}
 	}
 	if o.isFollower() && (err == nil || r.Remote) { // See follower.Source.announce for why a fetch of a remote offset counts.
 		p.recordFollowerFetch(o, in)

@@ -84,9 +84,10 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	case LatestTiered, EarliestPendingUpload:
 		return p.tieredOffset(q.TimestampMs), nil
 	}
+	began := p.Log().Corruptions().Revision()
 	found, err := p.search(ctx, q.TimestampMs)
 	switch {
-	case p.awaitsRepair(err, 0):
+	case p.awaitsRepair(err, 0, began):
 		return noOffsetResult, errcode.New(errcode.ReplicaNotAvailable, "partition %s is being repaired", p.name)
 	case err != nil:
 		return noOffsetResult, p.owner.failed(p, err)

@@ -64,7 +64,8 @@ func (ps *Partitions) readRange(id kafka.TopicID, in *kmsg.FetchRequestTopicPart
 }
 
 // awaitsRepair reports whether a consumer's read has failed on corruption that may still be repaired. Clients report CORRUPT_MESSAGE to the application.
-func (p *Partition) awaitsRepair(err error, at kafka.Offset) bool {
+// The read began at the revision began. If that is no longer current, the range may be gone already, and only the next read can tell.
+func (p *Partition) awaitsRepair(err error, at kafka.Offset, began storage.Revision) bool {
 	if errcode.CodeOf(err) != errcode.CorruptMessage {
 		return false
 	}
@@ -72,7 +73,7 @@ func (p *Partition) awaitsRepair(err error, at kafka.Offset) bool {
 	if !found { // The aborted transactions can depend on an earlier range.
 		d, found = p.owner.repairer.Find(p.Log(), func(repair.Damage) bool { return true })
 	}
-	return found && d.State != repair.Unrecoverable || !found && p.Log().Tiering().NeedsSnapshot()
+	return found && d.State != repair.Unrecoverable || !found && p.Log().Tiering().NeedsSnapshot() || p.Log().Corruptions().Revision() != began
 }
 
 // repairHost implements repair.Replicas.

@@ -53,6 +53,26 @@ func TestCorruptLeaderIsRepairedInPlace(t *testing.T) {
 	}
 }
 
+func TestReadThatFailsJustBeforeItsRepairEndsIsRetried(t *testing.T) {
+	w := newPair(t)
+	p := w.replica(t)
+	w.publish(elect("orders", 0, self))
+	w.corruptBatch(t, 15, 70, 0xff, 0xff)
+	w.consumeAt(t, 15)
+	began := p.Log().Corruptions().Revision()
+	_, err := p.Log().Read(15, 100, 60, true)
+	w.follower.ps.repairer.RepairAll(t.Context())
+	if left := p.Log().Corruptions().All(); errcode.CodeOf(err) != errcode.CorruptMessage || len(left) > 0 {
+		t.Fatalf("got the error %v and the ranges %v, want a failed read and a finished repair", err, left)
+	}
+	if !p.awaitsRepair(err, 15, began) {
+		t.Error("the consumer gets CORRUPT_MESSAGE for a range that has been repaired")
+	}
+	if p.awaitsRepair(err, 15, p.Log().Corruptions().Revision()) {
+		t.Error("the consumer waits although no repair is pending or has ended")
+	}
+}
+
 func TestCoordinatorSkipsOnlyWhatNoInSyncReplicaHas(t *testing.T) {
 	w := newPair(t)
 	p := w.replica(t)

@@ -68,6 +68,12 @@ func (cs *Corruptions) All() (all []Corruption) {
 	return all
 }
 
+// Revision identifies a list of segments. A corrupt range disappears only with a new revision, unless the log is truncated.
+type Revision *[]*segment
+
+// Revision returns the current revision. It acquires no lock.
+func (cs *Corruptions) Revision() Revision { return cs.log.segments.Load() }
+
 // First returns the first known corrupt range, or nil if there is none.
 func (cs *Corruptions) First() *Corruption {
 	if all := cs.All(); len(all) > 0 {
