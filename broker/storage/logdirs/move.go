@@ -377,7 +377,8 @@ func (m *Moves) Adopt(p kafka.TopicPartition, topic kafka.TopicID, where kafka.D
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	unassigned := where == kafka.DirectoryMigrating || where == kafka.DirectoryUnassigned
-	vacated := slices.ContainsFunc(m.dirs, func(dir *directory) bool { return dir.ID == where && slices.Contains(dir.deleted, f.replacedName()) })
+	assigned := func(dir *directory) bool { return dir.ID == where || where == kafka.DirectoryLost && dir == f.parent } // A corrupt replica resigns.
+	vacated := slices.ContainsFunc(m.dirs, func(dir *directory) bool { return assigned(dir) && slices.Contains(dir.deleted, f.replacedName()) })
 	if f.parent.ID != where && !vacated && !(unassigned && len(m.logs.Online()) == len(m.dirs)) {
 		return false, nil
 	}

@@ -309,6 +309,9 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 	for _, pending := range d.deleter.pending { // The controllers may be unreachable for longer than the deletion delay.
 		mustSucceed(t, o.FS.RemoveAll(pending.path))
 	}
+	if repair {
+		target = kafka.DirectoryLost // The replica has resigned before its repair.
+	}
 	_, err := d.Moves.Adopt(p, topicA, target)
 	mustSucceed(t, err)
 	if !bytes.Equal(storagetest.ReadAll(t, mustGet(t, d, p), 1<<20), data) {
