@@ -300,7 +300,7 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
 		began := p.Log().Corruptions().Revision()
-		if err = p.readRecords(o, &r, maxBytes, minOne); !o.isFollower() && p.awaitsRepair(err, in.Offset, began) {
+		if err = p.readRecords(o, &r, maxBytes, minOne); !o.isFollower() && p.awaitsRepair(err, began) {
 			r.Remote, err = true, errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is being repaired", in.Offset, p.name)
 		}
 	}

@@ -87,7 +87,7 @@ func (p *Partition) ListOffset(ctx context.Context, q OffsetQuery) (OffsetResult
 	began := p.Log().Corruptions().Revision()
 	found, err := p.search(ctx, q.TimestampMs)
 	switch {
-	case p.awaitsRepair(err, 0, began):
+	case p.awaitsRepair(err, began):
 		return noOffsetResult, errcode.New(errcode.ReplicaNotAvailable, "partition %s is being repaired", p.name)
 	case err != nil:
 		return noOffsetResult, p.owner.failed(p, err)

@@ -63,17 +63,15 @@ func (ps *Partitions) readRange(id kafka.TopicID, in *kmsg.FetchRequestTopicPart
 	return reply, nil
 }
 
-// awaitsRepair reports whether a consumer's read has failed on corruption that may still be repaired. Clients report CORRUPT_MESSAGE to the application.
-// The read began at the revision began. If that is no longer current, the range may be gone already, and only the next read can tell.
-func (p *Partition) awaitsRepair(err error, at kafka.Offset, began storage.Revision) bool {
+// awaitsRepair reports whether a consumer's read has failed on corruption that may still be repaired, or may have been since the revision at which the read
+// began. Clients report CORRUPT_MESSAGE to the application. Any range can be the cause, because transactions and timestamps depend on other offsets.
+func (p *Partition) awaitsRepair(err error, began storage.Revision) bool {
 	if errcode.CodeOf(err) != errcode.CorruptMessage {
 		return false
 	}
-	d, found := p.owner.repairer.Find(p.Log(), func(d repair.Damage) bool { return d.To > at })
-	if !found { // The aborted transactions can depend on an earlier range.
-		d, found = p.owner.repairer.Find(p.Log(), func(repair.Damage) bool { return true })
-	}
-	return found && d.State != repair.Unrecoverable || !found && p.Log().Tiering().NeedsSnapshot() || p.Log().Corruptions().Revision() != began
+	l := p.Log()
+	_, pending := p.owner.repairer.Find(l, func(d repair.Damage) bool { return d.State != repair.Unrecoverable })
+	return pending || l.Corruptions().First() == nil && l.Tiering().NeedsSnapshot() || l.Corruptions().Revision() != began
 }
 
 // repairHost implements repair.Replicas.

@@ -65,10 +65,10 @@ func TestReadThatFailsJustBeforeItsRepairEndsIsRetried(t *testing.T) {
 	if left := p.Log().Corruptions().All(); errcode.CodeOf(err) != errcode.CorruptMessage || len(left) > 0 {
 		t.Fatalf("got the error %v and the ranges %v, want a failed read and a finished repair", err, left)
 	}
-	if !p.awaitsRepair(err, 15, began) {
+	if !p.awaitsRepair(err, began) {
 		t.Error("the consumer gets CORRUPT_MESSAGE for a range that has been repaired")
 	}
-	if p.awaitsRepair(err, 15, p.Log().Corruptions().Revision()) {
+	if p.awaitsRepair(err, p.Log().Corruptions().Revision()) {
 		t.Error("the consumer waits although no repair is pending or has ended")
 	}
 }

@@ -120,7 +120,7 @@ func (s *Shares) fetchPartition(q *Fetch, part *Part, records int64, bytesLeft i
 	return Result{Err: errNotLeader}
 }
 
-// maxReads limits the reads that readAndAcquire makes while it finds only transaction markers and aborted transactions.
+// maxReads limits the reads that readAndAcquire makes after transaction markers, aborted transactions and newly found corruption, which may get repaired.
 const maxReads = 8
 
 // readAndAcquire reads the log and acquires records for one member. It runs on the loop.
@@ -144,8 +144,7 @@ func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Resul
 		if read.Err != nil || read.Records.Len() == 0 {
 			return Result{Err: read.Err, download: read.Download}
 		}
-		r, err := p.acquire(q, records, from, &read)
-		if err != nil || len(r.Acquired) > 0 {
+		if r := p.acquire(q, records, from, &read); len(r.Acquired) > 0 || r.Err != nil && errcode.CodeOf(r.Err) != errcode.CorruptMessage {
 			r.download = read.Download
 			return r
 		}
@@ -171,18 +170,18 @@ func (p *partition) fetchSpec(from kafka.Offset, bytesLeft int) replica.FetchPar
 }
 
 // acquire acquires the records that were read for the member and trims the result to the batches that contain acquired records.
-func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *replica.FetchResult) (Result, error) {
+func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *replica.FetchResult) Result {
 	batches, err := read.Records.Batches(p.core.ReadLimit(records))
 	if len(batches) == 0 {
 		read.Records.Release()
-		return Result{Err: err}, err
+		return Result{Err: err}
 	}
 	given := p.core.Acquire(p.s.nowMs(), p.settings.Rules, core.Fetch{
 		Member: q.Member, Max: records, Strict: q.Strict, Size: q.BatchSize, From: from, Log: LogBatches(batches, read.Aborted),
 	})
 	if len(given) == 0 {
 		read.Records.Release()
-		return Result{}, nil
+		return Result{}
 	}
 	first, last := 0, len(batches)-1
 	for batches[first].Last < given[0].First {
@@ -191,7 +190,7 @@ func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *re
 	for last > first && batches[last].Base > given[len(given)-1].Last {
 		last--
 	}
-	return Result{Records: read.Records.Between(batches[first], batches[last]), Acquired: given}, nil
+	return Result{Records: read.Records.Between(batches[first], batches[last]), Acquired: given}
 }
 
 // LogBatches converts log batches to the core's representation. It hides control batches and the batches of the listed aborted transactions. Aborted

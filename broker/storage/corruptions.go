@@ -68,7 +68,7 @@ func (cs *Corruptions) All() (all []Corruption) {
 	return all
 }
 
-// Revision identifies a list of segments. A corrupt range disappears only with a new revision, unless the log is truncated.
+// Revision identifies a list of segments. Short of a truncation, a read that has failed on corruption can only succeed at a new revision.
 type Revision *[]*segment
 
 // Revision returns the current revision. It acquires no lock.

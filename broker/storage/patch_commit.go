@@ -181,6 +181,7 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 func (r *SegmentRepair) replace(s *segment) error {
 	l, old := r.l, r.old.segment
 	s.aborted, s.modified, s.createdMs = old.aborted, old.modified, old.createdMs
+	l.derived.retryAborted() // No read of the repaired segment may get an earlier failure.
 	next := slices.Clone(*l.segments.Load())
 	next[slices.Index(next, old)] = s
 	l.segments.Store(&next)
@@ -205,6 +206,5 @@ func (r *SegmentRepair) replace(s *segment) error {
 	if err != nil {
 		return err
 	}
-	l.derived.retryAborted()
 	return errors.Join(l.derived.endReplacement(), l.corruptions.dropMarkers())
 }

@@ -46,8 +46,12 @@ func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
 				t.Fatalf("the log does not wait for the open transaction at offset 1; its last stable offset is %d", x.LastStable())
 			}
 			outage = nil
+			before := x.corruptions.Revision()
 			x.must(x.tiering.RestoreSnapshot(remote), x.producers.Check(), x.CheckDerived(20), x.CheckDerived(30))
 			x.wantHistory()
+			if x.corruptions.Revision() == before {
+				t.Error("a reader that has failed before the restore cannot tell that it should retry")
+			}
 		})
 	}
 }

@@ -31,10 +31,11 @@ func (d *derivedFiles) repairAbortedOf(s *segment) error {
 	if _, err := s.aborted.All(); !errors.Is(err, index.ErrCorruptTxn) {
 		return nil
 	}
+	began := d.log.corruptions.Revision()
 	list, state, err := d.deriveUnlocked(s)
 	d.log.appending.Lock()
 	defer d.log.appending.Unlock()
-	if !d.log.current(state) || errors.Is(err, filecache.ErrGone) {
+	if !d.log.current(state) || errors.Is(err, filecache.ErrGone) || FaultOf(err) == CorruptionFault && d.log.corruptions.Revision() != began {
 		return nil
 	}
 	return d.storeAborted(s, list, err)
@@ -46,11 +47,12 @@ func (d *derivedFiles) rebuildAborted(s *segment, end kafka.Offset) error {
 	return d.storeAborted(s, list, err)
 }
 
-// retryAborted allows the rebuilds again that have failed on corruption, after a repair.
+// retryAborted allows the rebuilds again that have failed on corruption, after a repair, and starts a new Revision. Log.appending must be held.
 func (d *derivedFiles) retryAborted() {
 	for _, s := range *d.log.segments.Load() {
 		s.aborted.MarkLost(nil)
 	}
+	d.log.segments.Store(new(*d.log.segments.Load()))
 }
 
 // deriveUnlocked returns the aborted transactions whose markers are in a segment, as of the returned state. Log.appending must not be held.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 	"kvorum/integration/kit/manual"
@@ -81,6 +82,33 @@ func (f *fixture) consume(p *partition) {
 		}
 	}
 	f.NoError(p.compare(got, p.start, p.end(readCommitted), readCommitted))
+}
+
+// TestShareConsumerWaitsForTheRepair corrupts a batch that the leader first verifies when a member acquires it.
+func TestShareConsumerWaitsForTheRepair(t *testing.T) {
+	t.Parallel()
+	f := start(t, nil)
+	to := f.createTopic("jobs", []int32{1, 2, 3})
+	to.write(to.plain)
+	to.write(to.plain)
+	p := to.partitions[0]
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+	}}
+	response, err := request.RequestWith(f.ctx, f.NewClient())
+	f.NoError(err)
+	f.NoError(kerr.ErrorForCode(response.Resources[0].ErrorCode))
+	f.corruptOffset(p.dir(f.Nodes[0]), 0)
+	member := f.NewClient(kgo.ConsumeTopics(to.name), kgo.ShareGroup("workers"), kgo.FetchMaxWait(100*time.Millisecond))
+	ctx, cancel := context.WithTimeout(f.ctx, healTimeout)
+	defer cancel()
+	for received := 0; received < len(p.records); {
+		fetches := member.PollFetches(ctx)
+		f.NoError(fetches.Err())
+		received += fetches.NumRecords()
+	}
 }
 
 // TestEveryReplicaIsDamaged runs no command until every record and committed offset has been read.
