@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
 	"kvorum/internal/aging"
 	"kvorum/internal/diskspace"
+	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 	"kvorum/internal/vfs"
 )
@@ -142,7 +144,9 @@ func (r *Retained) sync(k *retainedEntry, now int64) {
 		r.o.Logger.Debug("cannot write the description of a retained log", "path", path, "error", err)
 		return
 	}
-	k.parent.journal.ExpectAny(k.name) // Without its manifest, the log would otherwise count as not retained.
+	if m, err := r.removed(k.parent, k.name).manifest(); err == nil { // Without this manifest, the log would otherwise count as not retained.
+		k.parent.journal.Expect(k.name, storage.ManifestExpectation{Position: m.Last(), FirstSegment: kafka.NoOffset, LastSegment: kafka.NoOffset})
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k.promiseSaved = noted.promised

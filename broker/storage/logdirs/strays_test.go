@@ -258,21 +258,29 @@ func TestRetainedLogWithACorruptDescriptionBecomesAStray(t *testing.T) {
 }
 
 func TestRetainedLogWithoutItsManifestBecomesAStray(t *testing.T) {
-	mem := pebblevfs.NewMem()
-	o := dirsOptions(t, mem, "/a")
-	d := mustOpenDirs(t, o)
-	appendN(t, mustCreate(t, d, part("t", 0)), 5, 1, 50, 0)
-	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
-	d.Retained.maintain()
-	path := "/a/" + d.Retained.byID[retainedID{topicA, 0}].name + "/" + sidecar.Manifest.Name
-	mustSucceed(t, d.Close(1), mem.Remove(path), RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
-	checked, err := verify.OpenLogDir(mem, "/a")
-	mustSucceed(t, err)
-	if found, err := checked.Files(); err != nil || len(found) != 1 || found[0].File != path {
-		t.Errorf("a verification finds %+v, %v", found, err)
-	}
-	if a := onlyStray(t, mustOpenDirs(t, o)); a.EndOffset != 5 {
-		t.Errorf("got the stray %+v", a)
+	for _, outdated := range []bool{false, true} {
+		mem := pebblevfs.NewMem()
+		o := dirsOptions(t, mem, "/a")
+		d := mustOpenDirs(t, o)
+		l := mustCreate(t, d, part("t", 0))
+		appendN(t, l, 5, 1, 50, 0)
+		mustSucceed(t, l.Flush(), pebblevfs.Copy(mem, "/a/t-0/"+sidecar.Manifest.Name, "/earlier"))
+		mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1}))
+		d.Retained.maintain()
+		path := "/a/" + d.Retained.byID[retainedID{topicA, 0}].name + "/" + sidecar.Manifest.Name
+		mustSucceed(t, d.Close(1), mem.Remove(path))
+		if outdated {
+			mustSucceed(t, mem.Rename("/earlier", path))
+		}
+		mustSucceed(t, RemoveDeleted(mem, "/a", slog.New(slog.DiscardHandler)))
+		checked, err := verify.OpenLogDir(mem, "/a")
+		mustSucceed(t, err)
+		if found, err := checked.Files(); err != nil || len(found) != 1 || found[0].File != path {
+			t.Errorf("outdated %t: a verification finds %+v, %v", outdated, found, err)
+		}
+		if a := onlyStray(t, mustOpenDirs(t, o)); a.EndOffset != 5 {
+			t.Errorf("outdated %t: got the stray %+v", outdated, a)
+		}
 	}
 }
 

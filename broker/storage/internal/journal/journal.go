@@ -226,11 +226,6 @@ func (j *Journal) Expect(name string, x manifest.Expectation) {
 	j.Delete(importKey + name)
 }
 
-// ExpectAny makes the expectation for a partition directory that it has a manifest.
-func (j *Journal) ExpectAny(name string) {
-	j.Expect(name, manifest.Expectation{Position: editlog.Position{Sequence: 1}, FirstSegment: kafka.NoOffset, LastSegment: kafka.NoOffset})
-}
-
 // AwaitImport records that the log in a partition directory comes from another program, so that it may lack a manifest.
 func (j *Journal) AwaitImport(name string) {
 	j.Delete(manifestKey + name)
