@@ -131,6 +131,7 @@ func damagePartitions(t *testing.T, s state, by finder, cases []partitionCase, s
 	x.expect(x.succeeds("kvorum cluster scrub"))
 	x.eventually("after the scrub", x.checkFiles)
 	x.eventually("after the scrub", func(p *partition) error { return errors.Join(reads(p), p.checkReplicas(x.ctx)) })
+	x.deleteStrays(s)
 
 	for _, to := range x.topics {
 		if to.name != retained {
@@ -179,9 +180,9 @@ func (x *partitionTest) prepare(cases []partitionCase) {
 		}
 		x.Must(x.ctx, "kvorum topic delete --yes "+retained)
 		x.report("setup", x.verify(to.partitions, func(p *partition) error {
-			v, err := readVersion(manifestKind.find(p.dir(x.victim) + ".*-delete"))
-			if err == nil && !bytes.Contains(v.data, []byte(`"synced":true`)) {
-				return fmt.Errorf("the retained log is not synced: %s", v.data)
+			v, err := readVersion(journalKind.find(x.victim.DataDir()))
+			if err == nil && !bytes.Contains(v.data, []byte("manifest/"+p.String()+".")) {
+				return errors.New("the journal does not show that the retained log is synced")
 			}
 			return err
 		}))
@@ -201,6 +202,23 @@ func (x *partitionTest) damage(p *partition) error {
 		_, _, err = x.versions.apply(c.manifest, manifestKind, dir)
 	}
 	return err
+}
+
+// deleteStrays does what health asks of an operator after a retained log has become a stray. That happens if the node starts without the log's description.
+func (x *partitionTest) deleteStrays(s state) {
+	found := false
+	x.once("stray logs", func(p *partition) error {
+		c := x.cases[p]
+		strays, _ := filepath.Glob(p.dir(x.victim) + ".*-stray")
+		found = found || len(strays) > 0
+		if want := c.topic == retained && c.kind.pattern == manifestKind.pattern && s != running; want != (len(strays) > 0) {
+			return fmt.Errorf("got the stray logs %q, want any: %t", strays, want)
+		}
+		return nil
+	})
+	if found {
+		x.Must(x.ctx, "kvorum partitions strays delete --yes --topics "+retained)
+	}
 }
 
 // checkFiles checks without the broker's help that the damage is gone.

@@ -141,14 +141,44 @@ func (to *topic) writeMixed(roll bool) {
 	to.f.t.Helper()
 	to.begin(to.aborter)
 	if roll {
-		to.clock = to.clock.Add(2 * segmentAge)
+		to.roll()
+	} else {
+		to.write(to.plain)
 	}
-	to.write(to.plain)
 	to.begin(to.committer)
 	to.end(to.aborter)
 	to.write(to.plain)
 	to.end(to.committer)
 	to.write(to.plain)
+}
+
+// rollPatience is how long roll waits before it writes again.
+const rollPatience = 2 * time.Second
+
+// roll writes into a new segment. A broker on a slow machine postpones a roll by age until a later append, so roll writes until every replica has rolled.
+func (to *topic) roll() {
+	to.f.t.Helper()
+	segments, active := kind{pattern: "*.log"}, map[string]string{}
+	for _, p := range to.partitions {
+		for _, id := range p.replicas {
+			dir := p.dir(to.f.Nodes[id-1])
+			active[dir] = segments.find(dir)
+		}
+	}
+	to.clock = to.clock.Add(2 * segmentAge)
+	var written time.Time
+	to.f.NoError(to.f.until(func(context.Context) error {
+		if time.Since(written) > rollPatience {
+			to.write(to.plain)
+			written = time.Now()
+		}
+		for dir, before := range active {
+			if segments.find(dir) <= before {
+				return fmt.Errorf("%s is still the active segment", before)
+			}
+		}
+		return nil
+	}))
 }
 
 // fill writes four segments to each topic. It calls midway in the middle of the second and the last one.
@@ -194,22 +224,14 @@ func (to *topic) trim() {
 	})
 }
 
-// rollPatience is how long compact waits before it appends again. A broker on a slow machine postpones a roll by age until a later append.
-const rollPatience = 15 * time.Second
-
 // compact enables compaction, and waits until every replica has removed the value of the deleted key. Only a later round purges the tombstone.
 func (to *topic) compact(purge bool) {
 	to.f.t.Helper()
 	to.compacts = true
 	to.f.setConfig(to.name, "cleanup.policy", "compact")
-	written := time.Now()
 	for _, p := range to.partitions {
 		for _, id := range p.replicas {
 			to.f.Eventually("the compaction of "+p.String(), func(ctx context.Context) error {
-				if time.Since(written) > rollPatience {
-					to.write(to.plain)
-					written = time.Now()
-				}
 				got, err := p.on(id).readAll(ctx, readUncommitted)
 				if slices.ContainsFunc(got, func(r *kgo.Record) bool { return string(r.Key) == "deleted" && (purge || r.Value != nil) }) {
 					return fmt.Errorf("broker %d still has the deleted key", id)
