@@ -145,7 +145,6 @@ func (p *partition) readAndAcquire(q *Fetch, records int64, bytesLeft int) Resul
 			return Result{Err: read.Err, download: read.Download}
 		}
 		if r := p.acquire(q, records, from, &read); len(r.Acquired) > 0 || r.Err != nil && errcode.CodeOf(r.Err) != errcode.CorruptMessage {
-			r.download = read.Download
 			return r
 		}
 	}
@@ -174,7 +173,7 @@ func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *re
 	batches, err := read.Records.Batches(p.core.ReadLimit(records))
 	if len(batches) == 0 {
 		read.Records.Release()
-		return Result{Err: err}
+		return Result{Err: err, download: read.Download}
 	}
 	given := p.core.Acquire(p.s.nowMs(), p.settings.Rules, core.Fetch{
 		Member: q.Member, Max: records, Strict: q.Strict, Size: q.BatchSize, From: from, Log: LogBatches(batches, read.Aborted),
@@ -190,7 +189,7 @@ func (p *partition) acquire(q *Fetch, records int64, from kafka.Offset, read *re
 	for last > first && batches[last].Base > given[len(given)-1].Last {
 		last--
 	}
-	return Result{Records: read.Records.Between(batches[first], batches[last]), Acquired: given}
+	return Result{Records: read.Records.Between(batches[first], batches[last]), Acquired: given, download: read.Download}
 }
 
 // LogBatches converts log batches to the core's representation. It hides control batches and the batches of the listed aborted transactions. Aborted

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
@@ -31,11 +32,12 @@ func (d *derivedFiles) repairAbortedOf(s *segment) error {
 	if _, err := s.aborted.All(); !errors.Is(err, index.ErrCorruptTxn) {
 		return nil
 	}
-	began := d.log.corruptions.Revision()
+	before := *d.log.segments.Load()
 	list, state, err := d.deriveUnlocked(s)
 	d.log.appending.Lock()
 	defer d.log.appending.Unlock()
-	if !d.log.current(state) || errors.Is(err, filecache.ErrGone) || FaultOf(err) == CorruptionFault && d.log.corruptions.Revision() != began {
+	repaired := func(old *segment) bool { return old.corrupt() && !slices.Contains(*d.log.segments.Load(), old) }
+	if !d.log.current(state) || errors.Is(err, filecache.ErrGone) || err != nil && slices.ContainsFunc(before, repaired) {
 		return nil
 	}
 	return d.storeAborted(s, list, err)
