@@ -66,7 +66,7 @@ func CheckStraySegments(fs vfs.FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	if origin, _ := m.Origin(); origin == manifest.Lost {
+	if m.IsLost() {
 		return fmt.Errorf("%s may be incomplete: its %s was lost or corrupt; remove that file to accept the segments as they are", dir, sidecar.Manifest.Name)
 	}
 	m.IgnoreReplaced()

@@ -83,7 +83,7 @@ func (c closedLog) readDescription(into any) error {
 	if text := m.Description(c.fs.PathBase(c.path)); text != "" {
 		return jsondoc.Decode([]byte(text), into)
 	}
-	if origin, _ := m.Origin(); origin == manifest.Lost && m.Last().Sequence == 0 { // A stored origin comes with intact entries.
+	if m.IsLost() && m.Last().Sequence == 0 { // A stored origin comes with intact entries.
 		return fmt.Errorf("the manifest in %s is missing, corrupt or outdated", c.path)
 	}
 	return nil

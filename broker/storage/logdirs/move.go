@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/errcode"
 )
@@ -313,6 +314,7 @@ func (m *Moves) swap(e, f *logEntry, l *storage.Log) (*logEntry, error) {
 	}
 	e.gone = true
 	m.logs.dropTopicIDs(e.parent, e)
+	_ = m.o.FS.Remove(m.o.FS.PathJoin(e.parent.Path, gone, sidecar.Manifest.Name)) // If it is corrupt, a restart would keep the log as a stray.
 	m.deleter.addDir(e.parent, gone, 0, m.o.Config(e.partition.Topic).FileDeleteDelayMs)
 	if e.parent != f.parent { // A later log of this partition in the old directory must not inherit the checkpoints.
 		m.logs.refreshCheckpoints(e.parent)

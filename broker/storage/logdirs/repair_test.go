@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
 	"kvorum/broker/storage/internal/storagetest"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/internal/vfs/vfstest"
@@ -46,6 +47,22 @@ func beginRepairCopy(t *testing.T, d *Dirs, p kafka.TopicPartition, data []byte)
 	}
 	if _, err := mustFuture(t, d, p).AppendFollower(data, testNow); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestReplacedLogWithACorruptManifestIsNoStray(t *testing.T) {
+	o := dirsOptions(t, pebblevfs.NewMem(), "/a")
+	d := mustOpenDirs(t, o)
+	p, data := corruptPartition(t, d, o.FS, false)
+	beginRepairCopy(t, d, p, data)
+	path := "/a/ailing-0/" + sidecar.Manifest.Name
+	text, err := vfs.ReadStart(o.FS, path, 1<<20)
+	mustSucceed(t, err)
+	storagetest.Overwrite(t, o.FS, path, int64(bytes.Index(text, []byte("topic"))), 0xff)
+	_, err = d.Moves.Finish(p)
+	mustSucceed(t, err, d.Close(1))
+	if strays := mustOpenDirs(t, o).Strays.List(); len(strays) > 0 {
+		t.Errorf("got the strays %+v", strays)
 	}
 }
 

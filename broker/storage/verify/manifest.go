@@ -83,7 +83,7 @@ func (d *LogDir) Files() ([]Defect, error) {
 // removedLog checks the manifest of a deleted or stray log, which has its description.
 func (d *LogDir) removedLog(v *verifier, name string) error {
 	removed, _, err := d.newVerifier(d.fs.PathJoin(d.path, name), 0)
-	if err != nil || !isLost(removed.manifest) && removed.manifest.Description(name) != importer.CorruptDescription {
+	if err != nil || !removed.manifest.IsLost() && removed.manifest.Description(name) != importer.CorruptDescription {
 		return err
 	}
 	later, err := journal.Read(d.fs, d.path) // A running broker drops the expectation before it removes the files.
@@ -92,11 +92,6 @@ func (d *LogDir) removedLog(v *verifier, name string) error {
 			errors.New("the description is missing or corrupt, which no scrub repairs: the broker keeps the log as a stray until you adopt or delete it"))
 	}
 	return err
-}
-
-func isLost(m *manifest.Manifest) bool {
-	origin, _ := m.Origin()
-	return origin == manifest.Lost
 }
 
 // newVerifier returns the verifier of a partition directory, and the sorted names of the directory's files.
@@ -159,7 +154,7 @@ func (v *verifier) partitionFiles(names []string) error {
 			v.found(name, 0, kafka.NoOffset, errors.New("file is missing"))
 		}
 	}
-	if v.stillTrue(isLost) {
+	if v.stillTrue((*manifest.Manifest).IsLost) {
 		v.found(sidecar.Manifest.Name, 0, kafka.NoOffset, errors.New("file is missing, corrupt or older than the journal expects"))
 	}
 	for _, base := range v.manifest.All(manifest.Listed) {

@@ -239,6 +239,9 @@ func (m *Manifest) Origin() (_ Origin, startFile kafka.Offset) {
 	return Origin(n[0]), kafka.Offset(n[1])
 }
 
+// IsLost reports whether the origin is Lost.
+func (m *Manifest) IsLost() bool { origin, _ := m.Origin(); return origin == Lost }
+
 // SetOrigin sets the results of Origin.
 func (m *Manifest) SetOrigin(o Origin, startFile kafka.Offset) {
 	if o == Own {
