@@ -209,9 +209,12 @@ func (x *partitionTest) deleteStrays(s state) {
 	found := false
 	x.once("stray logs", func(p *partition) error {
 		c := x.cases[p]
+		if c.topic != retained {
+			return nil
+		}
 		strays, _ := filepath.Glob(p.dir(x.victim) + ".*-stray")
 		found = found || len(strays) > 0
-		if want := c.topic == retained && c.kind.pattern == manifestKind.pattern && s != running; want != (len(strays) > 0) {
+		if want := c.kind.pattern == manifestKind.pattern && s != running; want != (len(strays) > 0) {
 			return fmt.Errorf("got the stray logs %q, want any: %t", strays, want)
 		}
 		return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/integration/kit/cluster"
 )
@@ -152,33 +153,34 @@ func (to *topic) writeMixed(roll bool) {
 	to.write(to.plain)
 }
 
-// rollPatience is how long roll waits before it writes again.
-const rollPatience = 2 * time.Second
-
-// roll writes into a new segment. A broker on a slow machine postpones a roll by age until a later append, so roll writes until every replica has rolled.
+// roll writes into a new segment, at the same offset on every replica. A busy broker postpones a roll by age, so this one is also due by size.
 func (to *topic) roll() {
 	to.f.t.Helper()
-	segments, active := kind{pattern: "*.log"}, map[string]string{}
-	for _, p := range to.partitions {
-		for _, id := range p.replicas {
-			dir := p.dir(to.f.Nodes[id-1])
-			active[dir] = segments.find(dir)
-		}
-	}
 	to.clock = to.clock.Add(2 * segmentAge)
-	var written time.Time
-	to.f.NoError(to.f.until(func(context.Context) error {
-		if time.Since(written) > rollPatience {
-			to.write(to.plain)
-			written = time.Now()
-		}
-		for dir, before := range active {
-			if segments.find(dir) <= before {
-				return fmt.Errorf("%s is still the active segment", before)
+	to.setSegmentBytes("4000") // This is enough for one write, but not for two.
+	to.write(to.plain)
+	to.setSegmentBytes("1073741824")
+}
+
+// setSegmentBytes returns once every broker has the new segment size.
+func (to *topic) setSegmentBytes(value string) {
+	to.f.t.Helper()
+	const name = "internal.segment.bytes"
+	to.f.setConfig(to.name, name, value)
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: to.name, ConfigNames: []string{name}}}
+	for _, n := range to.f.Nodes {
+		to.f.Eventually(fmt.Sprintf("%s on %s", name, n), func(ctx context.Context) error {
+			response, err := request.RequestWith(ctx, to.f.client.Broker(int(n.ID)))
+			if err != nil {
+				return err
 			}
-		}
-		return nil
-	}))
+			if got := response.Resources[0].Configs; len(got) != 1 || got[0].Value == nil || *got[0].Value != value {
+				return fmt.Errorf("got %+v", got)
+			}
+			return nil
+		})
+	}
 }
 
 // fill writes four segments to each topic. It calls midway in the middle of the second and the last one.
