@@ -176,16 +176,17 @@ func storedBatch(key, value []byte) (batch.View, error) {
 	return v, nil
 }
 
-// validate checks the invariants that every write maintains.
+// validate checks the invariants that every write maintains. Its errors omit the values that an append changes, because a check of an open store is
+// conclusive only if the same error repeats.
 func (s *state) validate() error {
 	if empty := s.start == s.end; s.start > s.end || (len(s.epochs) == 0) != empty || (s.bytes == 0) != empty {
-		return fmt.Errorf("%w: start %d, end %d, %d epochs, %d bytes", ErrCorrupt, s.start, s.end, len(s.epochs), s.bytes)
+		return fmt.Errorf("%w: the end, the size and the %d epochs of the log do not fit its start at offset %d", ErrCorrupt, len(s.epochs), s.start)
 	}
 	before := kafka.EpochStart{Epoch: s.startEpoch - 1, Start: s.start - 1}
 	for i, e := range s.epochs {
 		if e.Epoch <= before.Epoch || e.Start <= before.Start || e.Start >= s.end || (i == 0 && e.Start != s.start) {
-			return fmt.Errorf("%w: epoch %d at offset %d follows epoch %d at offset %d in a log with offsets %d to %d",
-				ErrCorrupt, e.Epoch, e.Start, before.Epoch, before.Start, s.start, s.end)
+			return fmt.Errorf("%w: epoch %d at offset %d follows epoch %d at offset %d in a log that starts at offset %d",
+				ErrCorrupt, e.Epoch, e.Start, before.Epoch, before.Start, s.start)
 		}
 		before = e
 	}

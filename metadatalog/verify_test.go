@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 )
 
@@ -41,5 +42,15 @@ func TestCorruptManifestNeverYieldsAnOldPrivateValue(t *testing.T) {
 			t.Errorf("trim=%t: got private value %q", trim, value)
 		}
 		must(t, s.Close())
+	}
+}
+
+// A node concludes that its open store is corrupt only if the same error repeats, and the log grows in between.
+func TestAppendsDoNotChangeTheErrorOfALostTable(t *testing.T) {
+	for _, epochs := range [][]kafka.EpochStart{nil, {{Epoch: 18, Start: 50}}} {
+		before, after := state{end: 60, bytes: 600, epochs: epochs}, state{end: 61, bytes: 610, epochs: epochs}
+		if first, second := before.validate(), after.validate(); first == nil || second == nil || first.Error() != second.Error() {
+			t.Errorf("got %v and then %v, want the same error twice", first, second)
+		}
 	}
 }
