@@ -122,6 +122,22 @@ func TestAuditReportsNeitherADeletionNorAnOutage(t *testing.T) {
 	})
 }
 
+// A broker that is cut off may still think that it leads the catalog, so reading that to its end does not show another broker's deletion.
+func TestDefectNeedsConfirmedMetadata(t *testing.T) {
+	t.Parallel()
+	withService(t, func(f *fixture) {
+		f.produce(2, 10)
+		f.expect(time.Second, 2)
+		if !f.service.ConfirmDefect(f.Context(), orders, f.segment(0).ID) {
+			f.Fatal("a broker that reaches a controller has not confirmed a defect")
+		}
+		f.confirm.Store(new(func() (int64, error) { return 0, context.DeadlineExceeded }))
+		if f.service.ConfirmDefect(f.Context(), orders, f.segment(0).ID) {
+			f.Fatal("a broker that is cut off has confirmed a defect")
+		}
+	})
+}
+
 func TestAuditRateIsFixed(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {

@@ -37,10 +37,6 @@ type journaled struct {
 	change    *core.Proposal
 }
 
-func newJournal(ps *Partitions) *journal {
-	return &journal{ps: ps, entries: map[string]map[partitionKey]journaled{}, written: map[string][]string{}}
-}
-
 // logDirectory returns the log directory that holds the partition.
 func (p *Partition) logDirectory() string { return filepath.Dir(p.Log().Dir()) }
 

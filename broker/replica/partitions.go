@@ -155,7 +155,7 @@ func New(c Config) *Partitions {
 	}
 	ps.TuneRemote(config.RemoteTuning{})
 	ps.fetchers = follower.NewFetchers(ps.client, func(all []follower.Replica) { FlushAll(all) })
-	ps.journal = newJournal(ps)
+	ps.journal = &journal{ps: ps, entries: map[string]map[partitionKey]journaled{}, written: map[string][]string{}}
 	ps.ledger = ledger.New(ps.journal.writeLedger, c.Log)
 	ps.rebuilder = rebuild.New(rebuild.Config{Dirs: c.Dirs, FS: c.FS, Client: ps.client, Scheduler: c.Scheduler, NowMs: ps.nowMs})
 	ps.truncationGuard = ps.rebuilder.Guard()

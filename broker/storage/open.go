@@ -167,7 +167,7 @@ func (l *loader) applyManifest(all []*segment) ([]*segment, error) {
 // closeFiles closes the files that Open has used, because an idle log holds no file descriptors.
 func (l *loader) closeFiles() error {
 	for _, s := range *l.segments.Load() {
-		if err := s.closeIfIdle(); err != nil {
+		if err := errors.Join(s.log.CloseIfIdle(), s.offsets.File().CloseIfIdle(), s.times.File().CloseIfIdle(), s.aborted.File().CloseIfIdle()); err != nil {
 			return err
 		}
 	}

@@ -235,11 +235,6 @@ func (s *segment) files() []*filecache.File {
 	return []*filecache.File{s.log, s.offsets.File(), s.times.File(), s.aborted.File()}
 }
 
-// closeIfIdle closes the segment's idle files until their next use.
-func (s *segment) closeIfIdle() error {
-	return errors.Join(s.log.CloseIfIdle(), s.offsets.File().CloseIfIdle(), s.times.File().CloseIfIdle(), s.aborted.File().CloseIfIdle())
-}
-
 // invalidate permanently closes the segment's files once they have no readers.
 func (s *segment) invalidate() error {
 	return errors.Join(s.log.Invalidate(), s.offsets.File().Invalidate(), s.times.File().Invalidate(), s.aborted.File().Invalidate())

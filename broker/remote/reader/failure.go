@@ -25,7 +25,7 @@ type failure struct {
 	retryAt time.Time
 	// offset is the offset at which an invalid batch should have begun.
 	offset kafka.Offset
-	// recorded is true once Config.Defective has been called.
+	// recorded is true once Config.Defective has returned true.
 	recorded bool
 }
 

@@ -65,7 +65,10 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 			f.dropChecksums(0)
 			restore := f.edit(0, c.kind, c.change)
 			var defects atomic.Int32
-			r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(core.Partition, core.Segment) { defects.Add(1) }})
+			var confirmed atomic.Bool // The first attempt finds the broker cut off.
+			r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(context.Context, core.Partition, core.Segment) bool {
+				return confirmed.Swap(true) && defects.Add(1) > 0
+			}})
 			defer stop()
 			want := f.local(0, 20)
 			for range 200 {
@@ -81,7 +84,7 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 			if p := r.Problems(); len(p) != 1 || p[0].Kind != c.want || !strings.Contains(p[0].Summary, filepath.Base(f.path(0, c.kind))) {
 				t.Fatalf("got problems %v, want one of kind %s that names the object", p, c.want)
 			}
-			time.Sleep(maintenanceInterval)
+			time.Sleep(2 * maintenanceInterval)
 			recorded := defects.Load()
 			time.Sleep(3 * maintenanceInterval)
 			if recorded == 0 || defects.Load() != recorded {

@@ -95,17 +95,17 @@ func (r *Reader) recheck(ctx context.Context) {
 	failures := r.currentFailures()
 	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
 	for _, f := range failures[:min(len(failures), maxRechecks)] {
-		if f.part == objectsPart {
-			_ = r.Check(ctx, f.partition, f.segment, func() bool { return true }) // The cache records the outcome.
-			continue
+		if f.part == objectsPart { // The cache records the outcome.
+			_ = r.Check(ctx, f.partition, f.segment, func() bool { return true })
+		} else {
+			_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 		}
-		// The cache records and logs the outcome.
-		_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 	}
-	// A segment that is being deleted can lose its objects before this broker's catalog shows that, so only a repeated failure counts.
 	for _, f := range r.currentFailures() {
 		if r.config.Defective != nil && object.Unusable(f.err) && f.count > 1 && !f.recorded {
-			r.config.Defective(f.partition, f.segment)
+			if !r.config.Defective(ctx, f.partition, f.segment) {
+				return // Each attempt of a broker that is cut off lasts until its timeout.
+			}
 			r.cache.markRecorded(f.key)
 		}
 	}

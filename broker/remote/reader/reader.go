@@ -63,8 +63,8 @@ type Config struct {
 	MaxPending int
 	// QuotaWindow is the period over which the fetch quota is measured. The zero value selects Apache Kafka's default.
 	QuotaWindow quota.Window
-	// Defective is called once for a failure that a recheck has confirmed as a missing or corrupt object. It may be nil.
-	Defective func(core.Partition, core.Segment)
+	// Defective records a repeatedly missing or corrupt object as a loss. It returns false if it cannot rule out a deletion of the segment. It may be nil.
+	Defective func(context.Context, core.Partition, core.Segment) bool
 	// Clock and Logger may be nil.
 	Clock  clock.Clock
 	Logger *slog.Logger
