@@ -60,7 +60,7 @@ func (b *Broker) openTiering() error {
 		Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
 		Defective: func(ctx context.Context, p remotecore.Partition, s remotecore.Segment) bool {
-			if !b.remote.ConfirmDefect(ctx, p, s.ID) {
+			if !b.remote.ConfirmSegment(ctx, p, s.ID) {
 				return false
 			}
 			b.replicas.RecordLoss(loss.RemoteSegment, b.visible.Load().Topic(p.TopicID), p.Partition, s.Start, s.Last+1)

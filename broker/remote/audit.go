@@ -87,18 +87,20 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	return next, found
 }
 
-// ConfirmDefect reports whether a failed read is a defect of the segment. It is not if the whole bucket has just become unavailable or its location is wrong,
-// which the prober reports, or if another broker is deleting the segment. That broker records the deletion first, so a catalog that is read to its end after
-// the failure shows it. A controller must confirm the metadata before that, because a deposed leader of the catalog would report its own outdated end.
-func (s *Service) ConfirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
+// confirmDefect reports whether a failed check is a defect of the segment. The prober reports an unavailable bucket or a wrong location instead.
+func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.SegmentID) bool {
 	ctx, cancel := context.WithTimeout(ctx, tasks.CatalogTimeout)
 	defer cancel()
-	if s.prober.read(ctx, s.cfg.Self) != nil || errors.Is(s.confirmHistory(ctx), errNoHistory) {
-		return false
-	}
-	if _, err := s.cfg.Confirm(ctx); err != nil || s.cfg.Catalogs.Sync(ctx, p) != nil {
-		return false
-	}
+	return s.prober.read(ctx, s.cfg.Self) == nil && !errors.Is(s.confirmHistory(ctx), errNoHistory) && s.ConfirmSegment(ctx, p, id)
+}
+
+// ConfirmSegment reports whether no deletion of a segment had begun before the call. A broker records a deletion first, so the catalog shows it once it is
+// read to its end. A controller must confirm the metadata before that, because a deposed leader of the catalog would report its own outdated end.
+func (s *Service) ConfirmSegment(ctx context.Context, p core.Partition, id core.SegmentID) bool {
+	ctx, cancel := context.WithTimeout(ctx, tasks.CatalogTimeout)
+	defer cancel()
+	_, err := s.cfg.Confirm(ctx)
+	current := err == nil && s.cfg.Catalogs.Sync(ctx, p) == nil
 	finished, _ := s.runner.IsFinished(p, id)
-	return finished
+	return current && finished
 }

@@ -128,11 +128,16 @@ func TestDefectNeedsConfirmedMetadata(t *testing.T) {
 	withService(t, func(f *fixture) {
 		f.produce(2, 10)
 		f.expect(time.Second, 2)
-		if !f.service.ConfirmDefect(f.Context(), orders, f.segment(0).ID) {
+		if !f.service.confirmDefect(f.Context(), orders, f.segment(0).ID) {
 			f.Fatal("a broker that reaches a controller has not confirmed a defect")
 		}
+		f.store.inject(failing("get", string(object.ManifestObject), bucket.ErrNotFound))
+		if !f.service.ConfirmSegment(f.Context(), orders, f.segment(0).ID) {
+			f.Fatal("the loss of all objects would not be recorded")
+		}
+		f.store.inject(func(context.Context, string, string) error { return nil })
 		f.confirm.Store(new(func() (int64, error) { return 0, context.DeadlineExceeded }))
-		if f.service.ConfirmDefect(f.Context(), orders, f.segment(0).ID) {
+		if f.service.confirmDefect(f.Context(), orders, f.segment(0).ID) {
 			f.Fatal("a broker that is cut off has confirmed a defect")
 		}
 	})

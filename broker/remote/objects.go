@@ -29,7 +29,7 @@ func (o segmentObjects) ConfirmLocation(ctx context.Context) error { return o.s.
 func (o segmentObjects) Reachable() bool { return o.s.prober.reachable() }
 
 func (o segmentObjects) Verify(ctx context.Context, p core.Partition, segment core.Segment) error {
-	return o.Check(ctx, p, segment, func() bool { return o.s.ConfirmDefect(ctx, p, segment.ID) })
+	return o.Check(ctx, p, segment, func() bool { return o.s.confirmDefect(ctx, p, segment.ID) })
 }
 
 func (o segmentObjects) Protected(p core.Partition, segment core.Segment) bool {
