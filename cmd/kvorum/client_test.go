@@ -188,9 +188,11 @@ func TestClientCommands(t *testing.T) {
 }
 
 func checkSubscriptions(t *testing.T, broker string) {
+	keepBusy := func() {}
 	awaitOutput := func(words, text string) {
 		t.Helper()
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+			keepBusy()
 			r := kvorum(t, completed(strings.Replace(words, "BROKER", broker, 1))...)
 			if strings.Contains(strings.Join(strings.Fields(r.stdout), " "), text) {
 				return
@@ -211,10 +213,13 @@ func checkSubscriptions(t *testing.T, broker string) {
 	awaitOutput(list, "apps org.apache.kafka. 100ms client_id=push.*")
 
 	producer := connectedClient(t, broker, "pusher")
-	c := awaitClients(t, func(c *clients.Client) bool {
+	keepBusy = func() { // An idle client pushes no metrics.
 		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
+	}
+	c := awaitClients(t, func(c *clients.Client) bool {
+		keepBusy()
 		return len(c.Details.Instances) == 1 && len(c.Details.Instances[0].Metrics) > 0
 	}, "describe", "pusher", "-b", broker)[0]
 	instance := c.Details.Instances[0].ID.String()
