@@ -263,10 +263,10 @@ func TestSwapSurvivesOneFault(t *testing.T) {
 		"source fails":   {syscall.EIO, "/a", []errorfs.OpKind{errorfs.OpFileSync, errorfs.OpFileSyncData, errorfs.OpRename}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, repair := range []bool{false, true} {
+			for _, kind := range []swapKind{{}, {repair: true}, {repair: true, resigned: true}} {
 				for _, lasting := range []bool{false, true} {
 					for at := int64(1); ; at++ {
-						if fault.swap(t, repair, func(n int64) bool { return n == at || lasting && n > at }) < at {
+						if fault.swap(t, kind, func(n int64) bool { return n == at || lasting && n > at }) < at {
 							break
 						}
 					}
@@ -276,8 +276,11 @@ func TestSwapSurvivesOneFault(t *testing.T) {
 	}
 }
 
+// swapKind tells whether a swap ends a repair instead of a move, and whether the replica has resigned before that repair.
+type swapKind struct{ repair, resigned bool }
+
 // swap fails the selected operations of Finish, and returns how many it has attempted. No record may be missing, then or after a restart.
-func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int64 {
+func (f swapFault) swap(t *testing.T, kind swapKind, fails func(n int64) bool) int64 {
 	t.Helper()
 	var armed atomic.Bool
 	var attempted atomic.Int64
@@ -290,7 +293,7 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 	d := mustOpenDirs(t, o)
 	p, data := moving(t, d)
 	target := dirB
-	if repair {
+	if kind.repair {
 		target = dirA
 		mustSucceed(t, d.Moves.Cancel(p))
 		beginRepairCopy(t, d, p, data)
@@ -309,8 +312,8 @@ func (f swapFault) swap(t *testing.T, repair bool, fails func(n int64) bool) int
 	for _, pending := range d.deleter.pending { // The controllers may be unreachable for longer than the deletion delay.
 		mustSucceed(t, o.FS.RemoveAll(pending.path))
 	}
-	if repair {
-		target = kafka.DirectoryLost // The replica has resigned before its repair.
+	if kind.resigned {
+		target = kafka.DirectoryLost
 	}
 	_, err := d.Moves.Adopt(p, topicA, target)
 	mustSucceed(t, err)
