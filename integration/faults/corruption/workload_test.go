@@ -162,16 +162,21 @@ func (to *topic) roll() {
 	to.setSegmentBytes("1073741824")
 }
 
-// setSegmentBytes returns once every broker has the new segment size.
+// setSegmentBytes returns once every broker with a replica has the new segment size.
 func (to *topic) setSegmentBytes(value string) {
 	to.f.t.Helper()
 	const name = "internal.segment.bytes"
 	to.f.setConfig(to.name, name, value)
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: to.name, ConfigNames: []string{name}}}
-	for _, n := range to.f.Nodes {
-		to.f.Eventually(fmt.Sprintf("%s on %s", name, n), func(ctx context.Context) error {
-			response, err := request.RequestWith(ctx, to.f.client.Broker(int(n.ID)))
+	var brokers []int32
+	for _, p := range to.partitions {
+		brokers = append(brokers, p.replicas...)
+	}
+	slices.Sort(brokers)
+	for _, id := range slices.Compact(brokers) {
+		to.f.Eventually(fmt.Sprintf("%s on broker %d", name, id), func(ctx context.Context) error {
+			response, err := request.RequestWith(ctx, to.f.client.Broker(int(id)))
 			if err != nil {
 				return err
 			}
