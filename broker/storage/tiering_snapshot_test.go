@@ -56,6 +56,33 @@ func TestProducersWaitForTheSnapshotOfRemoteRecords(t *testing.T) {
 	}
 }
 
+func TestRebuildThatARestoreOvertakesStoresNoFailure(t *testing.T) {
+	x := newTiered(t)
+	x.must(x.Flush())
+	records := storagetest.ReadAll(t, x.Log, 1<<20)
+	x.expireTo(20)
+	x.stop(true)
+	x.remove(logfile.Snapshot, sidecar.Manifest.Name)
+	x.open()
+	s := x.segmentAt(20)
+	s.aborted.Distrust()
+	list, _, failure := x.derived.deriveUnlocked(s)
+	if !errors.Is(failure, errNoRemoteSnapshot) {
+		t.Fatalf("the replay without a snapshot returned %v", failure)
+	}
+	x.must(x.tiering.RestoreSnapshot(RemoteRecords{
+		Snapshot: func(kafka.Offset) ([]byte, kafka.Offset, error) { return nil, 0, nil },
+		Read:     func(kafka.Offset) ([]byte, kafka.Offset, error) { return records, 40, nil },
+	}))
+	x.appending.Lock()
+	err := x.derived.storeAborted(s, list, failure)
+	x.appending.Unlock()
+	x.must(err, x.derived.repairAborted(20))
+	if _, err := s.aborted.All(); err != nil {
+		t.Fatalf("read_committed fetches still fail after the restore: %v", err)
+	}
+}
+
 func TestOnlyLostSnapshotsSuspendASingleLocalSegment(t *testing.T) {
 	x := emptyTiered(t)
 	appendN(t, x.Log, 10, 1, 100, 1)

@@ -73,8 +73,8 @@ func (d *derivedFiles) deriveUnlocked(s *segment) ([]AbortedTransaction, segment
 func (d *derivedFiles) storeAborted(s *segment, list []AbortedTransaction, failure error) error {
 	_, cause := s.aborted.All()
 	switch {
-	case cause == nil: // An append has rebuilt the index, and may have added entries.
-		return nil
+	case cause == nil, errors.Is(failure, errNoRemoteSnapshot) && d.log.producers.planReplay(s.base, s.base).err == nil:
+		return nil // An append has rebuilt the index and may have added entries, or the snapshot that the replay lacked is back.
 	case failure == nil:
 		d.log.dir.logRebuild(s.aborted.File().Name(), cause)
 		d.saved = nil
