@@ -1,12 +1,14 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
 	"kvorum/broker/remote/core"
+	"kvorum/broker/remote/object"
 	"kvorum/broker/remote/tasks"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -63,10 +65,7 @@ func (a *auditor) walk(ctx context.Context, led []PartitionStatus) {
 		p = following(led, a.walked)
 		a.walked, a.next, a.end = p.Partition, 0, p.CopiedEnd
 	}
-	var found bool
-	if a.next, found = a.check(ctx, p, max(a.next, p.LogStart)); !found {
-		a.next = a.end // The scheduler reports a hole.
-	}
+	a.next = a.check(ctx, p, max(a.next, p.LogStart))
 }
 
 // following returns the first partition after previous in a sorted list, or else the first one in the list.
@@ -74,17 +73,20 @@ func following(sorted []PartitionStatus, previous core.Partition) PartitionStatu
 	return sorted[max(0, slices.IndexFunc(sorted, func(p PartitionStatus) bool { return compareNames(p.Partition, previous) > 0 }))]
 }
 
-// check checks the segments from which a consumer can read an offset, and returns the next offset that needs another segment.
-func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Offset) (next kafka.Offset, found bool) {
+// check checks the segments from which a consumer can read an offset, and returns the offset at which the walk continues.
+func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Offset) (next kafka.Offset) {
 	var copies []core.Extent
 	layout := core.LogOf(p.log.Tiering().Layout())
 	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
 	for _, e := range copies {
 		err := a.runner.Bucket.Verify(ctx, p.Partition, e.Segment) // The reader reports a defect.
 		periodic.RemoteAudit.DoneIf(err == nil)
-		next, found = max(next, e.End), true
+		if object.Unusable(err) && !a.cfg.Reader.Defective(p.Partition)[e.Segment.ID] {
+			return offset // Nothing else remembers a defect that could not be confirmed, and the next pass may be a day away.
+		}
+		next = max(next, e.End)
 	}
-	return next, found
+	return cmp.Or(next, a.end) // The scheduler reports a hole.
 }
 
 // confirmDefect reports whether a failed check is a defect of the segment. The prober reports an unavailable bucket or a wrong location instead.
@@ -94,13 +96,13 @@ func (s *Service) confirmDefect(ctx context.Context, p core.Partition, id core.S
 	return s.prober.read(ctx, s.cfg.Self) == nil && !errors.Is(s.confirmHistory(ctx), errNoHistory) && s.ConfirmSegment(ctx, p, id)
 }
 
-// ConfirmSegment reports whether no deletion of a segment had begun before the call. A broker records a deletion first, so the catalog shows it once it is
+// ConfirmSegment reports whether a segment should exist at this broker's location. A broker records a deletion first, so the catalog shows it once it is
 // read to its end. A controller must confirm the metadata before that, because a deposed leader of the catalog would report its own outdated end.
 func (s *Service) ConfirmSegment(ctx context.Context, p core.Partition, id core.SegmentID) bool {
 	ctx, cancel := context.WithTimeout(ctx, tasks.CatalogTimeout)
 	defer cancel()
 	_, err := s.cfg.Confirm(ctx)
-	current := err == nil && s.cfg.Catalogs.Sync(ctx, p) == nil
+	current := err == nil && s.prober.confirmShared(ctx) == nil && s.cfg.Catalogs.Sync(ctx, p) == nil
 	finished, _ := s.runner.IsFinished(p, id)
 	return current && finished
 }

@@ -143,6 +143,41 @@ func TestDefectNeedsConfirmedMetadata(t *testing.T) {
 	})
 }
 
+func TestAuditReturnsToADefectThatItCouldNotConfirm(t *testing.T) {
+	t.Parallel()
+	const segments = 12
+	withService(t, func(f *fixture) {
+		f.produce(segments, 10)
+		f.expect(time.Second, segments)
+		f.expectLocalStart(segments - 1) // The leader would otherwise upload the segment again.
+		f.catalog.incomplete.Store(true)
+		f.must(f.store.Delete(f.Context(), f.service.ownLocation(orders, f.segment(1)).Key(object.LogObject)))
+		time.Sleep(4 * auditInterval)
+		if defective := f.reader.Defective(orders); len(defective) > 0 {
+			f.Fatalf("the auditor has confirmed %v with an incomplete catalog", defective)
+		}
+		f.catalog.incomplete.Store(false)
+		time.Sleep(2 * auditInterval)
+		f.expectProblem(problem.RemoteObjectMissing)
+	})
+}
+
+func TestBrokerWithAnotherLocationConfirmsNoLoss(t *testing.T) {
+	t.Parallel()
+	withService(t, func(f *fixture) {
+		f.produce(1, 10)
+		f.expect(time.Second, 1)
+		f.addFollowers(3, kvorumFeatures)
+		if f.service.ConfirmSegment(f.Context(), orders, f.segment(0).ID) {
+			f.Fatal("a broker that does not find the probe objects of the others would record a loss")
+		}
+		f.writeProbe(2)
+		if !f.service.ConfirmSegment(f.Context(), orders, f.segment(0).ID) {
+			f.Fatal("a broker that shares the location with a majority would record no loss")
+		}
+	})
+}
+
 func TestAuditRateIsFixed(t *testing.T) {
 	t.Parallel()
 	withService(t, func(f *fixture) {

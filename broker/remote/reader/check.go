@@ -34,15 +34,13 @@ func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, co
 	return err
 }
 
-// Defective returns the segments of a partition whose objects a check or a read has found to be missing or corrupt, or nil if there are none.
-func (r *Reader) Defective(p core.Partition) (ids map[core.SegmentID]bool) {
+// Defective returns the segments of a partition whose objects a check or a read has found to be missing or corrupt.
+func (r *Reader) Defective(p core.Partition) map[core.SegmentID]bool {
+	ids := map[core.SegmentID]bool{}
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	for k, f := range r.cache.failures {
 		if k.partition == p && object.Unusable(f.err) {
-			if ids == nil {
-				ids = map[core.SegmentID]bool{}
-			}
 			ids[k.id] = true
 		}
 	}
