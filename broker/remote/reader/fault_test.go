@@ -102,6 +102,42 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 	}
 }
 
+func TestFailureThatWasNotRepeatedIsNoLoss(t *testing.T) {
+	const segments = 2 * maxRechecks
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(segments, 1, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		var restores []func()
+		for i := range segments {
+			restores = append(restores, f.edit(i, object.ManifestObject, func([]byte) []byte { return nil }))
+		}
+		var mounted atomic.Bool
+		r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(_ context.Context, _ core.Partition, s core.Segment) bool {
+			if mounted.Load() {
+				t.Errorf("the intact segment at offset %d is recorded as a loss", s.Start)
+			}
+			return mounted.Load()
+		}})
+		defer stop()
+		for range 2 {
+			for offset := range kafka.Offset(segments) {
+				_, err := consume(r, l, offset, segments, 500)
+				wantRetriable(t, err)
+			}
+			time.Sleep(2 * maxBackoff)
+		}
+		for _, restore := range restores {
+			restore()
+		}
+		mounted.Store(true)
+		time.Sleep(3 * maintenanceInterval)
+		if p := r.Problems(); len(p) > 0 {
+			t.Errorf("got problems %v after the directory was mounted", p)
+		}
+	})
+}
+
 func TestAnotherCopyReplacesAMissingSegment(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -92,7 +92,7 @@ func (r *Reader) currentFailures() []failure {
 
 // recheck reads the items that failed longest ago, so that a problem ends after a repair even if no consumer reads the object again.
 func (r *Reader) recheck(ctx context.Context) {
-	failures := r.currentFailures()
+	failures, began := r.currentFailures(), r.config.Clock.Now()
 	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
 	for _, f := range failures[:min(len(failures), maxRechecks)] {
 		if f.part == objectsPart { // The cache records the outcome.
@@ -102,7 +102,7 @@ func (r *Reader) recheck(ctx context.Context) {
 		}
 	}
 	for _, f := range r.currentFailures() {
-		if r.config.Defective != nil && object.Unusable(f.err) && f.count > 1 && !f.recorded {
+		if r.config.Defective != nil && object.Unusable(f.err) && f.count > 1 && !f.recorded && f.retryAt.After(began) { // An older failure may be over.
 			if !r.config.Defective(ctx, f.partition, f.segment) {
 				return // Each attempt of a broker that is cut off lasts until its timeout.
 			}
