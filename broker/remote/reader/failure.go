@@ -3,6 +3,7 @@ package reader
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"kvorum/internal/backoff"
@@ -25,8 +26,8 @@ type failure struct {
 	retryAt time.Time
 	// offset is the offset at which an invalid batch should have begun.
 	offset kafka.Offset
-	// recorded is true once Config.Defective has returned true.
-	recorded bool
+	// recorded is true once Config.Defective has returned true. The copies that listFailures returns share it.
+	recorded *atomic.Bool
 }
 
 // recordFailure starts or extends the backoff of an item. c.mu must be held.
@@ -38,7 +39,7 @@ func (c *cache) recordFailure(it item, err error) *failure {
 			delete(c.failures, oldest.key)
 		}
 		it.objects = nil
-		f = &failure{item: it}
+		f = &failure{item: it, recorded: new(atomic.Bool)}
 		c.failures[it.key] = f
 	}
 	f.err, f.count = err, f.count+1

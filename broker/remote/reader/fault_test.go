@@ -102,8 +102,8 @@ func TestBadObjectIsReportedUntilRepaired(t *testing.T) {
 	}
 }
 
-func TestFailureThatWasNotRepeatedIsNoLoss(t *testing.T) {
-	const segments = 2 * maxRechecks
+func TestOnlyFailuresThatPersistAreLosses(t *testing.T) {
+	const intact, segments = 2 * maxRechecks, 4 * maxRechecks
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.fill(segments, 1, 100)
@@ -112,12 +112,12 @@ func TestFailureThatWasNotRepeatedIsNoLoss(t *testing.T) {
 		for i := range segments {
 			restores = append(restores, f.edit(i, object.ManifestObject, func([]byte) []byte { return nil }))
 		}
-		var mounted atomic.Bool
+		var recorded atomic.Int32
 		r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(_ context.Context, _ core.Partition, s core.Segment) bool {
-			if mounted.Load() {
+			if recorded.Add(1); s.Start < intact {
 				t.Errorf("the intact segment at offset %d is recorded as a loss", s.Start)
 			}
-			return mounted.Load()
+			return true
 		}})
 		defer stop()
 		for range 2 {
@@ -127,13 +127,12 @@ func TestFailureThatWasNotRepeatedIsNoLoss(t *testing.T) {
 			}
 			time.Sleep(2 * maxBackoff)
 		}
-		for _, restore := range restores {
+		for _, restore := range restores[:intact] {
 			restore()
 		}
-		mounted.Store(true)
-		time.Sleep(3 * maintenanceInterval)
-		if p := r.Problems(); len(p) > 0 {
-			t.Errorf("got problems %v after the directory was mounted", p)
+		time.Sleep(maintenanceInterval)
+		if n, defective := recorded.Load(), len(r.Defective(testPartition)); n != segments-intact || defective != segments-intact {
+			t.Errorf("one round has recorded %d segments and left %d defective, want %d", n, defective, segments-intact)
 		}
 	})
 }

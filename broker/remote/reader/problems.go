@@ -90,33 +90,30 @@ func (r *Reader) currentFailures() []failure {
 	})
 }
 
-// recheck reads the items that failed longest ago, so that a problem ends after a repair even if no consumer reads the object again.
+// recheck reads the items that failed longest ago, so that a problem ends after a repair even if no consumer reads the object again. It also reads an item
+// just before recording it as a loss, because the cause of its earlier failures may have ended.
 func (r *Reader) recheck(ctx context.Context) {
-	failures, began := r.currentFailures(), r.config.Clock.Now()
+	failures, recording := r.currentFailures(), r.config.Defective != nil
 	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
-	for _, f := range failures[:min(len(failures), maxRechecks)] {
-		if f.part == objectsPart { // The cache records the outcome.
-			_ = r.Check(ctx, f.partition, f.segment, func() bool { return true })
-		} else {
-			_ = r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
+	for i, f := range failures {
+		due := recording && object.Unusable(f.err) && f.count > 1 && !f.recorded.Load()
+		if !due && i >= maxRechecks {
+			continue
 		}
-	}
-	for _, f := range r.currentFailures() {
-		if r.config.Defective != nil && object.Unusable(f.err) && f.count > 1 && !f.recorded && f.retryAt.After(began) { // An older failure may be over.
-			if !r.config.Defective(ctx, f.partition, f.segment) {
-				return // Each attempt of a broker that is cut off lasts until its timeout.
-			}
-			r.cache.markRecorded(f.key)
+		if err := r.repeat(ctx, f); due && err != nil {
+			// During an outage, or on a broker that is cut off, each further attempt would last until its timeout.
+			recording = object.Unusable(err) && r.config.Defective(ctx, f.partition, f.segment)
+			f.recorded.Store(recording)
 		}
 	}
 }
 
-func (c *cache) markRecorded(k key) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if f := c.failures[k]; f != nil {
-		f.recorded = true
+// repeat repeats a failed check or read. The cache records the outcome.
+func (r *Reader) repeat(ctx context.Context, f failure) error {
+	if f.part == objectsPart {
+		return r.Check(ctx, f.partition, f.segment, func() bool { return true })
 	}
+	return r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 }
 
 func (t *task) reread(f failure) error {
