@@ -19,16 +19,13 @@ func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, co
 		r.cache.forgetFailure(it.key)
 		return nil
 	}
-	defect := needsOperator(err) && confirm()
-	r.cache.mu.Lock()
-	known := r.cache.failures[it.key]
-	if defect {
-		r.cache.recordFailure(it, err)
-	} else if known != nil {
-		r.cache.recordFailure(it, known.err) // The defect is not known to be repaired, and other failures are now due first.
+	if !needsOperator(err) || !confirm() {
+		return err // An earlier defect remains, because it is not known to be repaired.
 	}
+	r.cache.mu.Lock()
+	first := r.cache.recordFailure(it, err).count == 1
 	r.cache.mu.Unlock()
-	if defect && known == nil {
+	if first {
 		r.cache.logFailure(it, err)
 	}
 	return err

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"kvorum/broker/remote/bucket"
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
 	"kvorum/broker/storage"
@@ -133,6 +134,37 @@ func TestOnlyFailuresThatPersistAreLosses(t *testing.T) {
 		time.Sleep(maintenanceInterval)
 		if n, defective := recorded.Load(), len(r.Defective(testPartition)); n != segments-intact || defective != segments-intact {
 			t.Errorf("one round has recorded %d segments and left %d defective, want %d", n, defective, segments-intact)
+		}
+	})
+}
+
+func TestFailuresThatCannotBeRepeatedDoNotHideALoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.fill(2, 1, 100)
+		l := f.upload(object.Options{ChunkSize: 1000})
+		f.edit(1, object.ManifestObject, func([]byte) []byte { return nil })
+		var recorded atomic.Bool
+		r, stop := f.start(Config{CacheBytes: 1 << 20, Defective: func(_ context.Context, _ core.Partition, s core.Segment) bool {
+			recorded.CompareAndSwap(false, s.Start == 1)
+			return true
+		}})
+		defer stop()
+		// The chunks of the first segment were missing, and now its manifest fails with another error, which leaves their failures unchanged.
+		r.cache.mu.Lock()
+		for n := range int64(maxRechecks) {
+			chunk := item{key: key{testPartition, f.segments[0].ID, chunkPart, n}, segment: f.segments[0]}
+			r.cache.recordFailure(chunk, bucket.ErrNotFound).count++
+		}
+		manifest := item{key: key{partition: testPartition, id: f.segments[0].ID, part: manifestPart}, segment: f.segments[0]}
+		r.cache.recordFailure(manifest, bucket.ErrDenied).retryAt = time.Now().Add(24 * time.Hour)
+		r.cache.mu.Unlock()
+		time.Sleep(time.Second)
+		_, err := consume(r, l, 1, 2, 500)
+		wantRetriable(t, err)
+		time.Sleep(500 * maintenanceInterval)
+		if !recorded.Load() {
+			t.Error("the missing segment was not recorded")
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -90,11 +91,12 @@ func (r *Reader) currentFailures() []failure {
 	})
 }
 
-// recheck reads the items that failed longest ago, so that a problem ends after a repair even if no consumer reads the object again. It also reads an item
+// recheck reads some of the items that failed, so that a problem ends after a repair even if no consumer reads the object again. It also reads an item
 // just before recording it as a loss, because the cause of its earlier failures may have ended.
 func (r *Reader) recheck(ctx context.Context) {
 	failures, recording := r.currentFailures(), r.config.Defective != nil
-	slices.SortFunc(failures, func(a, b failure) int { return a.retryAt.Compare(b.retryAt) })
+	// In any fixed order, failures that last would keep the others waiting.
+	rand.Shuffle(len(failures), func(i, j int) { failures[i], failures[j] = failures[j], failures[i] })
 	for i, f := range failures {
 		due := recording && object.Unusable(f.err) && f.count > 1 && !f.recorded.Load()
 		if !due && i >= maxRechecks {
