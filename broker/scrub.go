@@ -2,16 +2,17 @@ package broker
 
 import (
 	"kvorum/broker/scrub"
+	"kvorum/config"
 	"kvorum/internal/kafka"
 )
 
 func (b *Broker) newScrubber() *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Self: kafka.BrokerID(b.cfg.Node.ID), Dirs: b.dirs, Replicas: b.replicas, Image: b.visible.Load, Dial: b.toBrokersAs("scrub"), Scheduler: b.scheduler,
-		IntervalMs:     func() int64 { return b.layers.Load().Scrub().IntervalMs },
-		BytesPerSecond: func() int64 { return b.layers.Load().Scrub().BytesPerSecond },
-		BeforeSave:     func() { b.Problems() },
-		CheckMetadata:  b.cfg.CheckMetadata, Logger: b.logger.With("component", "scrub"),
+		IntervalMs:    func() int64 { return b.layers.Load().Scrub().IntervalMs },
+		Limit:         func() config.Scrub { return b.layers.Load().Scrub() },
+		BeforeSave:    func() { b.Problems() },
+		CheckMetadata: b.cfg.CheckMetadata, Logger: b.logger.With("component", "scrub"),
 	})
 }
 

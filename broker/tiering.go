@@ -56,7 +56,7 @@ func (b *Broker) openTiering() error {
 	}
 	logger := b.logger.With("component", "remote")
 	b.remoteReader = reader.New(reader.Config{
-		Store:  remote.SteppedDownloads(b.bucket, b.scheduler),
+		Store:  b.bucket,
 		Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
 		Defective: func(ctx context.Context, p remotecore.Partition, s remotecore.Segment) bool {

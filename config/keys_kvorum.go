@@ -63,11 +63,11 @@ var kvorumKeys = table(ScopeNode, []Key{
 		Doc: "How often the scrubber reads each replica from the device and compares it with the other in-sync replicas. The default is one week. With 0, " +
 			"the broker scrubs only at the request of `kvorum cluster scrub` or of another broker."},
 	{Name: "kvorum.scrub.bytes.per.second", Type: Long, Default: is("16777216"), Valid: atLeast(1048576), Scopes: clusterWide, Effect: OnBroker,
-		Doc: "Limit on the scrubber's read throughput on one broker, also during `kvorum cluster scrub`. The default covers about 10 TB per week. " +
-			"The scheduler of background work can slow the scrubber down further."},
+		Doc: "Limit on the scrubber's read throughput on one broker. The default covers about 10 TB per week. The limit applies to `kvorum cluster scrub` " +
+			"only if this config is set."},
 	{Name: "kvorum.background.scheduler.enable", Type: Boolean, Default: is("true"), Scopes: clusterWide, Effect: OnBroker,
-		Doc: "Whether a broker slows down uploads, remote reads, reassignments, log directory moves, compaction and scrubbing while they raise the " +
-			"latency of produce requests. Explicit throttles and quotas apply in either case."},
+		Doc: "Whether a broker pauses uploads, remote reads, copies to replicas outside the ISR, log directory moves, compaction and requested scrubs for up " +
+			"to half of the time while they compete with producers. Explicit throttles and quotas apply in either case."},
 	{Name: "kvorum.disk.min.free.bytes", Type: Long, Default: is("67108864"), Valid: atLeast(0), Effect: OnController,
 		Doc: "Free disk space in a log directory below which a broker rejects client writes to that directory and a controller gives up leadership, until free " +
 			"space is 25% above the threshold. Capped at 1/32 of the disk. The threshold applies once the disk has also had enough space for the reserve. With 0, " +

@@ -71,11 +71,17 @@ func (l Layers) Running() Running {
 }
 
 // Scrub holds kvorum.scrub.interval.ms and kvorum.scrub.bytes.per.second.
-type Scrub struct{ IntervalMs, BytesPerSecond int64 }
+type Scrub struct {
+	IntervalMs, BytesPerSecond int64
+	// LimitsRequests is true if BytesPerSecond is set explicitly. Only then does it also apply to a scrub that an operator has requested.
+	LimitsRequests bool
+}
 
 // Scrub returns the current configs of the scrubber.
 func (l Layers) Scrub() Scrub {
-	return Scrub{IntervalMs: l.Number("kvorum.scrub.interval.ms"), BytesPerSecond: l.Number("kvorum.scrub.bytes.per.second")}
+	const rateKey = "kvorum.scrub.bytes.per.second"
+	_, _, explicit := l.text(rateKey)
+	return Scrub{IntervalMs: l.Number("kvorum.scrub.interval.ms"), BytesPerSecond: l.Number(rateKey), LimitsRequests: explicit}
 }
 
 func (l Layers) millis(name string) time.Duration { return milliseconds(l.Number(name)) }

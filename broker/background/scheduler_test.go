@@ -11,97 +11,87 @@ import (
 	"kvorum/internal/clock"
 )
 
-// underLoad returns a scheduler that has just seen a produce request, outside a pause.
-func underLoad(growth map[core.Kind]func() int64) *Scheduler {
-	time.Sleep(time.Second)
-	s := New(Config{Clock: clock.System, Growth: growth})
-	s.Observe(time.Now(), time.Millisecond)
+var upload = core.Flow{Kind: core.Upload}
+
+// paused returns a scheduler at the start of a pause of full length, in which uploads wait. One small request causes it.
+func paused() *Scheduler {
+	s := New(Config{Clock: clock.System})
+	s.Charge(upload, 10*minRequestBytes)
+	s.Produced(time.Now(), 1, time.Millisecond)
+	time.Sleep(core.Period)
 	return s
 }
 
-func TestDisabledSchedulerDelaysNothing(t *testing.T) {
+func TestWaitLastsUntilTheEndOfThePause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := underLoad(nil)
-		s.Charge(core.Upload, 1<<20)
-		delay := s.Charge(core.Upload, 1<<20)
-		s.Charge(core.Upload, 1<<20)
-		if got := s.Stats().Work[core.Upload]; delay == 0 || got.Delayed != 2*delay || got.BytesPerSecond == 0 {
-			t.Fatalf("got %+v after two concurrent delays, the first of %v", got, delay)
-		}
-		s.Tune(false, 80)
-		if delay := s.Charge(core.Upload, 1<<30); delay != 0 || s.Limiting() || s.Stats().Work[core.Upload].BytesPerSecond != 0 {
-			t.Errorf("got a delay of %v and %+v", delay, s.Stats())
-		}
-	})
-}
-
-func TestRequestsBeforeAnIdlePeriodDoNotLimitLaterWork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := underLoad(nil)
-		s.Observe(time.Now(), time.Millisecond) // This request remains in an open window.
-		time.Sleep(time.Minute)
-		if delay := s.Charge(core.Upload, 1<<30) + s.Charge(core.Upload, 1<<30); delay != 0 {
-			t.Errorf("got a delay of %v", delay)
-		}
-	})
-}
-
-func TestNothingIsDelayedWhileADiskNeedsSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := underLoad(nil)
-		const usedPercent = 85
-		s.cfg.NeedsSpace = func(maxPercent int) bool { return usedPercent > maxPercent }
-		for _, maxPercent := range []int{90, 80, 90} {
-			s.Tune(true, maxPercent)
-			low := usedPercent > maxPercent
-			for kind := range core.Recovery {
-				s.Charge(kind, 1<<20)
-				if delay := s.Charge(kind, 1<<20); (delay == 0) != low || s.Limiting() == low {
-					t.Errorf("low on space %v: %s was delayed by %v", low, kind, delay)
-				}
+		s, started := paused(), time.Now()
+		for range 2 {
+			if err := s.Wait(t.Context(), core.Upload, 1<<30); err != nil || time.Since(started) != core.MaxPause {
+				t.Fatalf("got %v after %v", err, time.Since(started))
 			}
+		}
+		if got := s.Stats().Work[core.Upload]; got.Delayed != core.MaxPause || got.BytesPerSecond == 0 {
+			t.Errorf("got %+v", got)
 		}
 	})
 }
 
 func TestWaitEndsWithItsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, started := underLoad(nil), time.Now()
+		s, started := paused(), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		s.Charge(core.Scrub, 1<<30)
-		if err := s.Wait(ctx, core.Scrub, 1<<30); !errors.Is(err, context.DeadlineExceeded) || time.Since(started) != time.Millisecond {
+		if err := s.Wait(ctx, core.Upload, 1); !errors.Is(err, context.DeadlineExceeded) || time.Since(started) != time.Millisecond {
 			t.Errorf("got %v after %v", err, time.Since(started))
 		}
 	})
 }
 
-// Recovery holds the uploads at their minimum.
-func TestUploadsKeepUpWithTheGrowthOfTheLogs(t *testing.T) {
+func TestDisabledSchedulerDelaysNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const writeRate, unit = 50 << 20, 4 << 20
-		var polled time.Time
-		s := underLoad(map[core.Kind]func() int64{core.Upload: func() int64 {
-			elapsed := min(time.Since(polled), time.Minute)
-			polled = time.Now()
-			return int64(writeRate * elapsed.Seconds())
-		}})
-		for started, uploaded := time.Now().Add(-time.Second), 0.0; uploaded <= writeRate*time.Since(started).Seconds(); uploaded += unit {
-			if time.Since(started) > 5*time.Minute {
-				t.Fatalf("the uploads are still behind after %v", time.Since(started))
-			}
-			s.Observe(time.Now(), time.Millisecond)
-			s.Charge(core.Recovery, 1)
-			if err := s.Wait(t.Context(), core.Upload, unit); err != nil {
-				t.Fatal(err)
+		s := paused()
+		s.Tune(false, 80)
+		if delay := s.Delay(upload); delay != 0 || s.Stats().Work[core.Upload].BytesPerSecond != 0 {
+			t.Errorf("got a delay of %v and %+v", delay, s.Stats())
+		}
+	})
+}
+
+func TestNothingIsDelayedWhileADiskNeedsSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := paused()
+		const usedPercent = 85
+		s.cfg.NeedsSpace = func(maxPercent int) bool { return usedPercent > maxPercent }
+		for _, maxPercent := range []int{90, 80, 90} {
+			s.Tune(true, maxPercent)
+			if delay := s.Delay(upload); (delay == 0) != (usedPercent > maxPercent) {
+				t.Errorf("threshold %d%%: got a delay of %v", maxPercent, delay)
 			}
 		}
 	})
 }
 
-func TestObserveDoesNotAllocate(t *testing.T) {
+func TestReferenceLatencyOmitsRequestsDuringWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := New(Config{Clock: clock.System})
+		if got := s.Stats().Reference; got != 0 {
+			t.Fatalf("got %v before the first request", got)
+		}
+		s.Produced(time.Now(), 1, time.Millisecond)
+		for range 3 {
+			s.Charge(upload, 1)
+			s.Produced(time.Now(), 1, time.Second)
+			if got := s.Stats().Reference; got.Round(time.Millisecond) != time.Millisecond {
+				t.Fatalf("got %v", got)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
+func TestProducedDoesNotAllocate(t *testing.T) {
 	s, now := New(Config{Clock: clock.System}), time.Now()
-	if allocations := testing.AllocsPerRun(100, func() { s.Observe(now, time.Millisecond) }); allocations != 0 {
+	if allocations := testing.AllocsPerRun(100, func() { s.Produced(now, 1, time.Millisecond) }); allocations != 0 {
 		t.Errorf("got %v allocations", allocations)
 	}
 }

@@ -114,7 +114,7 @@ func (f *fetchOp) options() replica.FetchOptions {
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: replica.Isolation(f.req.IsolationLevel),
 		MaxBytes: min(int(f.req.MaxBytes), f.cfg.Broker.FetchMaxBytes),
 		MaxWait:  time.Duration(max(0, f.req.MaxWaitMillis)) * time.Millisecond,
-		Waited:   f.Parked, Idle: f.plan.idleSet, AwaitRemote: true, ConsumerID: replicacore.ConsumerID{Conn: uint64(f.Conn)},
+		Waited:   f.Parked, Idle: f.plan.idleSet, AwaitRemote: true, ForClient: true,
 	}
 	if id := follower(f.req); id >= 0 {
 		o.Replica, o.BrokerEpoch = kafka.BrokerID(id), kafka.BrokerEpoch(f.req.ReplicaState.Epoch)

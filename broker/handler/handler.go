@@ -53,7 +53,7 @@ type Config struct {
 	CheckListenerSecurity func(now, next config.Layers) error
 
 	Replicas Replicas
-	// Scheduler receives the latencies of produce requests. It may be nil.
+	// Scheduler receives the sizes and latencies of produce requests. It may be nil.
 	Scheduler *background.Scheduler
 	LogDirs   *logdirs.Dirs
 	Retained  RetainedTopics

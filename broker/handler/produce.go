@@ -41,7 +41,7 @@ func (h *Handlers) produce(ctx context.Context, c *call) (listener.Response, err
 		end := h.cfg.Clock.Now()
 		h.produceLatency.Observe(end.Sub(start))
 		if p.in[0].Topic != kafka.RemoteMetadataTopic { // Uploads write to this topic, and must not count as client load.
-			h.cfg.Scheduler.Observe(end, end.Sub(start))
+			h.cfg.Scheduler.Produced(end, p.recordBytes, end.Sub(start))
 		}
 	}
 	err := p.buildResponse()
@@ -62,6 +62,8 @@ type produceOp struct {
 	res *kmsg.ProduceResponse
 	*produceLists
 	rejected error // the error of a partition that was rejected before the append
+	// recordBytes is the size of the batches in in.
+	recordBytes int
 
 	// joining lists the transactional batches, with their indexes into in.
 	joining       []joining
@@ -127,6 +129,7 @@ func (p *produceOp) collect() {
 				TopicID:        requested.TopicID, Records: in.Records,
 			})
 			p.at = append(p.at, to)
+			p.recordBytes += len(in.Records)
 		}
 	}
 	if id := p.req.TransactionID; p.transactional && (id == nil || !p.may(kmsg.ACLOperationWrite, kmsg.ACLResourceTypeTransactionalId, *id)) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	backgroundcore "kvorum/broker/background/core"
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
@@ -43,8 +44,8 @@ type FetchOptions struct {
 	MaxWait            time.Duration
 	// AwaitRemote extends MaxWait to remote.fetch.max.wait.ms if the response would be empty because of a remote read.
 	AwaitRemote bool
-	// ConsumerID identifies the consumer whose remote reads are paced.
-	ConsumerID core.ConsumerID
+	// ForClient is true if the records go to a client. Only then are remote reads background work, because requests wait for the broker's own reads.
+	ForClient bool
 	// CallerStartsDownloads is true if the caller combines several fetches, and passes the Download of each result to core.StartDownloads.
 	CallerStartsDownloads bool
 	// Peek is true if the caller only waits for records, and then reads them with another fetch.
@@ -110,8 +111,9 @@ type FetchResult struct {
 	changes   uint64
 	// from and upTo delimit the offsets that the reader may read. Records may cover only part of that range.
 	from, upTo kafka.Offset
-	// paused is true if the scheduler of background work withholds the records.
-	paused bool
+	// background is true if the read is background work of flow, and paused if the scheduler therefore withholds the records.
+	background, paused bool
+	flow               backgroundcore.Flow
 }
 
 // isFollower reports whether the fetch comes from a broker.
@@ -153,8 +155,8 @@ func (ps *Partitions) Fetch(ctx context.Context, o FetchOptions, in []FetchParti
 		} else if n := r.Records.Len(); n > 0 && !o.Peek {
 			r.partition.traffic.Fetched(n)
 		}
-		if r.Records.Len() > 0 && !o.Peek && r.isBackground(&o) {
-			r.partition.charge(&o, r)
+		if r.Records.Len() > 0 && !o.Peek && r.background {
+			ps.scheduler.Charge(r.flow, r.Records.Len())
 		}
 		if r.Err != nil {
 			r.Leader = ps.hint(r.Err, in[i].TopicPartition)
@@ -300,7 +302,10 @@ func (p *Partition) readLog(o *FetchOptions, in *FetchPartition, maxBytes int, m
 	if in.Offset < upTo && (maxBytes > 0 || minOne) && !p.shouldThrottle(o) {
 		r.from, r.upTo = in.Offset, upTo
 		began := p.Log().Corruptions().Revision()
-		if err = p.readRecords(o, &r, maxBytes, minOne); !o.isFollower() && p.awaitsRepair(err, began) {
+		if forReplica := o.isFollower() || in.Note != nil; !forReplica || !p.pauseCopy(o, &r) {
+			err = p.readRecords(o, &r, maxBytes, minOne)
+		}
+		if !o.isFollower() && p.awaitsRepair(err, began) {
 			r.Remote, err = true, errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is being repaired", in.Offset, p.name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"kvorum/broker/background"
 	backgroundcore "kvorum/broker/background/core"
+	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
 	"kvorum/config"
 	"kvorum/internal/clock"
@@ -13,14 +14,22 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// exhaust gives the world a scheduler that delays the next unit of a kind of work for as long as it can. It must run in a synctest bubble.
-func (w *world) exhaust(kind backgroundcore.Kind) {
+// startPause gives the world a scheduler, and sleeps until the start of a pause of full length in which the flows wait. It must run in a synctest bubble.
+func (w *world) startPause(flows ...backgroundcore.Flow) {
 	s := background.New(background.Config{Clock: clock.System})
-	s.Observe(time.Now(), time.Millisecond)
-	for s.Charge(kind, 1<<30) < backgroundcore.MaxDelay {
+	for _, flow := range flows {
+		s.Charge(flow, 3<<20)
 	}
+	s.Produced(time.Now(), 1<<20, time.Millisecond)
+	time.Sleep(time.Until(time.Now().Truncate(backgroundcore.Period).Add(backgroundcore.Period)))
 	w.ps.scheduler = s
 }
+
+var (
+	moveToOther     = backgroundcore.Flow{Kind: backgroundcore.Reassignment, Follower: other}
+	recoveryOfOther = backgroundcore.Flow{Kind: backgroundcore.Recovery, Follower: other}
+	remoteReads     = backgroundcore.Flow{Kind: backgroundcore.RemoteRead}
+)
 
 // oneBatch fetches one of the batches of ten records that these tests produce.
 func oneBatch(name string, offset kafka.Offset) FetchPartition {
@@ -29,7 +38,7 @@ func oneBatch(name string, offset kafka.Offset) FetchPartition {
 	return in
 }
 
-// newMove returns a world with three committed batches in topic a, to which a reassignment adds the other broker. That broker's next read starts a pause.
+// newMove returns a world with three committed batches in topic a, to which a reassignment adds the other broker.
 func newMove(t *testing.T) *world {
 	w, p := newWorld(t), partition("a", 0, self, other)
 	p.ISR, p.AddingReplicas = p.ISR[:1], p.Replicas[1:]
@@ -38,11 +47,10 @@ func newMove(t *testing.T) *world {
 	for range 3 {
 		w.mustProduce("a", 10)
 	}
-	w.exhaust(backgroundcore.Reassignment)
 	return w
 }
 
-func TestPauseEndsWhenThePartitionNeedsTheReplica(t *testing.T) {
+func TestCopyPausesUnlessWritesNeedTheReplica(t *testing.T) {
 	type ids = []kafka.BrokerID
 	for name, c := range map[string]struct {
 		replicas, isr, adding ids
@@ -51,8 +59,8 @@ func TestPauseEndsWhenThePartitionNeedsTheReplica(t *testing.T) {
 	}{
 		"a move":                        {ids{self, other}, ids{self}, ids{other}, "1", 0},
 		"an ISR below the minimum":      {ids{self, other}, ids{self}, ids{other}, "2", 10},
-		"a failed broker's replacement": {ids{self, third, other}, ids{self}, ids{other}, "1", 10},
-		"a restart during a move":       {ids{self, other, third}, ids{self, third}, ids{third}, "1", 10},
+		"a failed broker's replacement": {ids{self, third, other}, ids{self}, ids{other}, "1", 0},
+		"a restart during a move":       {ids{self, other, third}, ids{self, third}, ids{third}, "1", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
@@ -63,6 +71,7 @@ func TestPauseEndsWhenThePartitionNeedsTheReplica(t *testing.T) {
 					p.EligibleLeaderReplicas = c.adding
 				}
 				w.publish(p, &record.ConfigRecord{ResourceType: 2, ResourceName: "a", Name: "min.insync.replicas", Value: &c.minISR})
+				w.startPause(moveToOther, recoveryOfOther)
 				if got := count(t, w.follow(other, oneBatch("a", 10)).Records); got != c.want {
 					t.Errorf("got %d records, want %d", got, c.want)
 				}
@@ -78,6 +87,7 @@ func TestNoPauseWhileTheHighWatermarkWaitsForTheFollower(t *testing.T) {
 		count(t, w.follow(other, from("a", 0, 0)).Records)
 		w.mustProduce("a", 10)
 		w.mustProduce("a", 10)
+		w.startPause(moveToOther)
 		for _, offset := range []kafka.Offset{30, 40, 50} {
 			r := w.follow(other, oneBatch("a", offset))
 			if got := count(t, r.Records); got != 10 || r.HighWatermark != 50 {
@@ -88,70 +98,71 @@ func TestNoPauseWhileTheHighWatermarkWaitsForTheFollower(t *testing.T) {
 	})
 }
 
-func TestOnlyAFollowerThatAdvancesCountsAsRecovery(t *testing.T) {
+func TestCopyStartsToPauseOnceItExceedsItsShare(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w, p := newWorld(t), partition("a", 0, self, other)
-		p.ISR = p.ISR[:1]
-		w.publish(topic("a"), p)
-		w.mustProduce("a", 10)
-		w.mustProduce("a", 10)
-		s := background.New(background.Config{Clock: clock.System})
-		w.ps.scheduler = s
-		for range 50 { // raises the limit above the minimum
-			s.Observe(time.Now(), time.Millisecond)
-			s.Charge(backgroundcore.Upload, 1<<30)
-			time.Sleep(backgroundcore.Window)
+		w := newMove(t)
+		w.startPause()
+		for range 100 {
+			count(t, w.follow(other, oneBatch("a", 0)).Records)
 		}
-		limit := func() float64 { return s.Stats().Work[backgroundcore.Upload].BytesPerSecond }
-		before := limit()
-		for _, offset := range []kafka.Offset{0, 0, 0, 10} {
-			in := from("a", 0, offset)
-			in.MaxBytes = 0
-			if got := count(t, w.follow(other, in).Records); got != 10 || (limit() < before) != (offset > 0) {
-				t.Fatalf("offset %d: got %d records, and the limit went from %v to %v", offset, got, before, limit())
-			}
+		w.ps.scheduler.Produced(time.Now(), 1, time.Millisecond)
+		time.Sleep(backgroundcore.Period)
+		got := count(t, w.follow(other, oneBatch("a", 10)).Records)
+		if stats := w.ps.scheduler.Stats().Work[backgroundcore.Reassignment]; got != 0 || stats.Delayed == 0 {
+			t.Errorf("got %d records and %+v", got, stats)
 		}
 	})
 }
 
-func TestLeaderPausesOnlyTheNewReplicaOfAReassignment(t *testing.T) {
+func TestPauseDelaysNeitherInSyncReplicasNorConsumers(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		w := newWorld(t)
-		moving, recovering := partition("moving", 0, self, other), partition("recovering", 0, self, other)
-		moving.ISR, moving.AddingReplicas, recovering.ISR = moving.ISR[:1], moving.Replicas[1:], recovering.ISR[:1]
-		w.publish(topic("moving"), moving, topic("recovering"), recovering)
-		for range 3 {
-			w.mustProduce("moving", 10)
-			w.mustProduce("recovering", 10)
-		}
-		w.exhaust(backgroundcore.Reassignment)
+		w := newMove(t)
+		w.publish(topic("live"), partition("live", 0, self, other))
+		w.mustProduce("live", 10)
+		w.startPause(moveToOther, recoveryOfOther, remoteReads)
 		o, started := consume(time.Minute), time.Now()
-		o.Replica, o.BrokerEpoch = other, epochOf(other)
-		for i, want := range [][2]int{{10, 10}, {0, 10}, {0, 10}} {
-			both := w.fetch(o, oneBatch("moving", kafka.Offset(min(i, 1)*10)), oneBatch("recovering", kafka.Offset(i*10)))
-			if got := [2]int{count(t, both[0].Records), count(t, both[1].Records)}; got != want || time.Since(started) != 0 {
-				t.Fatalf("fetch %d returned %v records after %v, want %v immediately", i, got, time.Since(started), want)
-			}
+		o.ForClient = true
+		if got := count(t, w.fetch(o, oneBatch("a", 0))[0].Records); got != 10 || time.Since(started) != 0 {
+			t.Fatalf("the consumer got %d records after %v", got, time.Since(started))
 		}
-		if got := count(t, w.fetch(o, oneBatch("moving", 10))[0].Records); got != 10 || time.Since(started) != backgroundcore.MaxDelay {
+		o.Replica, o.BrokerEpoch = other, epochOf(other)
+		both := w.fetch(o, oneBatch("a", 0), oneBatch("live", 0))
+		if got := [2]int{count(t, both[0].Records), count(t, both[1].Records)}; got != [2]int{0, 10} || time.Since(started) != 0 {
+			t.Fatalf("the follower got %v records after %v, want only those of the live partition", got, time.Since(started))
+		}
+		if got := count(t, w.fetch(o, oneBatch("a", 0))[0].Records); got != 10 || time.Since(started) != backgroundcore.MaxPause {
 			t.Errorf("got %d records after %v, want 10 at the end of the pause", got, time.Since(started))
 		}
 	})
 }
 
-func TestPauseOfARemoteReadAffectsOnlyItsConsumer(t *testing.T) {
+func TestCopyOfARepairWaitsInEveryPause(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w, in := newMove(t), oneBatch("a", 0)
+		in.Note = new(deletion.Note)
+		for range 2 {
+			w.startPause(backgroundcore.Flow{Kind: backgroundcore.Recovery, Follower: Consumer})
+			started := time.Now()
+			if got := count(t, w.fetch(consume(time.Minute), in)[0].Records); got != 10 || time.Since(started) != backgroundcore.MaxPause {
+				t.Fatalf("got %d records after %v", got, time.Since(started))
+			}
+		}
+	})
+}
+
+func TestPauseOfRemoteReadsAffectsOnlyTheRemoteReadsOfClients(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newTieredPair(t)
 		w.leader.ps.TuneRemote(config.RemoteTuning{FetchMaxWait: time.Minute})
-		w.leader.exhaust(backgroundcore.RemoteRead)
+		w.leader.startPause(remoteReads)
 		started := time.Now()
 		for _, read := range []struct {
-			conn   uint64
-			offset kafka.Offset
-			after  time.Duration
-		}{{1, 0, 0}, {2, 0, 0}, {1, w.localStart, 0}, {1, 20, backgroundcore.MaxDelay}} {
+			forClient bool
+			offset    kafka.Offset
+			after     time.Duration
+		}{{false, 0, 0}, {true, w.localStart, 0}, {true, 20, backgroundcore.MaxPause}} {
 			o := consume(0)
-			o.AwaitRemote, o.ConsumerID = true, core.ConsumerID{Conn: read.conn}
+			o.AwaitRemote, o.ForClient = true, read.forClient
 			if got := count(t, w.leader.fetch(o, from("orders", 0, read.offset))[0].Records); got == 0 || time.Since(started) != read.after {
 				t.Fatalf("%+v: got %d records after %v", read, got, time.Since(started))
 			}
@@ -163,10 +174,10 @@ func TestPausedRemoteReadDoesNotForceOtherDownloads(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		w := newTieredPair(t)
 		w.leader.ps.TuneRemote(config.RemoteTuning{FetchMaxWait: time.Minute})
-		w.leader.exhaust(backgroundcore.RemoteRead)
 		o := consume(0)
-		o.AwaitRemote, o.ConsumerID = true, core.ConsumerID{Conn: 1}
+		o.AwaitRemote, o.ForClient = true, true
 		count(t, w.leader.fetch(o, from("orders", 0, 0))[0].Records)
+		w.leader.startPause(remoteReads)
 		o.AwaitRemote, o.CallerStartsDownloads = false, true
 		// forces reports whether a fetch of the next segment would evict unread chunks for another partition that has waited longer.
 		forces := func() (forced bool) {
@@ -180,7 +191,7 @@ func TestPausedRemoteReadDoesNotForceOtherDownloads(t *testing.T) {
 		if forces() {
 			t.Error("a download was forced during the pause")
 		}
-		time.Sleep(backgroundcore.MaxDelay)
+		time.Sleep(backgroundcore.MaxPause)
 		if !forces() {
 			t.Error("no download was forced after the pause")
 		}

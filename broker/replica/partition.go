@@ -62,8 +62,8 @@ type Partition struct {
 	fetches watchList
 	commits watchList
 	idleIn  []idleEntry // at most one per follower
-	// paced holds the recent readers whose reads are background work.
-	paced map[readerKey]pacedReader
+	// awaitsPauseEnd is true while a timer is set to wake the fetches at the end of a pause of background work.
+	awaitsPauseEnd bool
 	// traffic measures the client traffic. Consumer fetches are counted without mu.
 	traffic loadmeter.Traffic
 

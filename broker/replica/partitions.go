@@ -61,7 +61,7 @@ type Config struct {
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
 	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
-	// Scheduler paces reassignments, remote reads and moves between log directories. It may be nil.
+	// Scheduler paces the copies to other replicas, remote reads, and moves between log directories. It may be nil.
 	Scheduler *background.Scheduler
 	// Tier returns the remote tier of a new partition. It may be nil if no topic has ever been tiered.
 	Tier func(*Partition) Tier

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	backgroundcore "kvorum/broker/background/core"
 	"kvorum/broker/internal/loop"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
@@ -64,8 +65,7 @@ func (p *Partition) reconsiderTier() {
 // readRecords reads the range of r from the tier that has its first offset. The local read determines the tier, because local retention could delete
 // the segment after any earlier check (KAFKA-16073). The caller must hold role.
 func (p *Partition) readRecords(o *FetchOptions, r *FetchResult, maxBytes int, minOne bool) (err error) {
-	maxBytes, allowed := p.allowance(o, r, maxBytes, minOne)
-	for allowed {
+	for {
 		if o.readLimit() == toLastStable {
 			r.Records, r.Aborted, err = p.Log().ReadCommitted(r.from, maxBytes, r.upTo, minOne)
 		} else {
@@ -78,9 +78,9 @@ func (p *Partition) readRecords(o *FetchOptions, r *FetchResult, maxBytes int, m
 		if !p.tiered(p.Log()) { // OFFSET_MOVED_TO_TIERED_STORAGE is fatal to consumers.
 			return errcode.New(errcode.ReplicaNotAvailable, "offset %d of partition %s is in remote storage, but tiered storage is disabled", r.from, p.name)
 		}
-		if maxBytes, allowed = p.allowance(o, r, maxBytes, minOne); !allowed {
-			r.Download = &core.Download{Active: true} // The partition was just served, and its pause is no reason to evict unread chunks.
-			break
+		if o.ForClient && p.pause(r, backgroundcore.Flow{Kind: backgroundcore.RemoteRead}) {
+			r.Download = &core.Download{Active: true} // A pause is no reason to evict unread chunks.
+			return nil
 		}
 		r.Download = new(core.Download)
 		records, aborted, retryFrom, err := p.tier.Read(core.RemoteRead{
@@ -95,7 +95,6 @@ func (p *Partition) readRecords(o *FetchOptions, r *FetchResult, maxBytes int, m
 		}
 		r.from = retryFrom
 	}
-	return nil
 }
 
 // startDownloads starts the downloads that a pass over the partitions of a fetch has found to be necessary.

@@ -20,7 +20,7 @@ import (
 // maxAttempts limits the consecutive failures of a step. A step can fail because the log was replaced or truncated concurrently.
 const maxAttempts = 3
 
-// The size of a check of derived files is unknown, so it is throttled by time: a pause of derivedPause times its duration follows it.
+// The size of a check of derived files is unknown, so a pass with a fixed rate throttles it by time: a pause of derivedPause times its duration follows it.
 const (
 	derivedPause    = 3
 	maxDerivedPause = 30 * time.Second
@@ -118,7 +118,10 @@ func (s *Scrubber) finish(ctx context.Context, l *storage.Log, from kafka.Offset
 		}
 		started := time.Now()
 		failure = cmp.Or(failure, l.CheckDerived(base))
-		if !clock.Sleep(ctx, min(derivedPause*time.Since(started), maxDerivedPause)) {
+		if s.throttle.limits(s.isRequested(l)) {
+			clock.Sleep(ctx, min(derivedPause*time.Since(started), maxDerivedPause))
+		}
+		if ctx.Err() != nil {
 			return false, ctx.Err()
 		}
 	}

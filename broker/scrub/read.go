@@ -46,6 +46,12 @@ func (s *Scrubber) open(key core.Key) (*storage.Log, error) {
 	return nil, errcode.KafkaStorageError.Err()
 }
 
+// isRequested reports whether an operator waits for the scrub of a log.
+func (s *Scrubber) isRequested(l *storage.Log) bool {
+	r, _ := s.state.get(keyOf(l))
+	return r.Requested
+}
+
 // read scrubs a range, and stops early after about limit bytes.
 func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64) (reading, error) {
 	var batches core.Batches
@@ -57,10 +63,10 @@ func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Rang
 // scan is like read, but passes the batches to a function.
 func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64, each func(batch.View)) (r reading, _ error) {
 	committed, end := l.HighWatermark(), l.LogEnd()
-	next := max(want.From, l.LocalStart())
+	next, requested := max(want.From, l.LocalStart()), s.isRequested(l)
 	for charged := int64(0); next < min(want.To, end) && charged < limit; {
 		from := next
-		err := s.throttle.do(ctx, func() (bytes int64, err error) {
+		err := s.throttle.do(ctx, requested, func() (bytes int64, err error) {
 			before := l.Corruptions().All() // A repair can complete at any time.
 			next, bytes, err = l.Corruptions().Scrub(from, want.To, limit-charged, each)
 			for _, c := range slices.Concat(before, l.Corruptions().All()) {

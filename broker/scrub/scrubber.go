@@ -21,6 +21,7 @@ import (
 	"kvorum/broker/scrub/core"
 	"kvorum/broker/storage/logdirs"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/config"
 	"kvorum/internal/aging"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -47,9 +48,10 @@ type Config struct {
 	Replicas *replica.Partitions
 	Image    func() *image.Image
 	Dial     batcher.Dial
-	// IntervalMs and BytesPerSecond return the current values of kvorum.scrub.interval.ms and kvorum.scrub.bytes.per.second.
-	IntervalMs, BytesPerSecond func() int64
-	// Scheduler can slow the reads down further. It may be nil.
+	// IntervalMs returns the current value of kvorum.scrub.interval.ms, and Limit the current limit on the throughput.
+	IntervalMs func() int64
+	Limit      func() config.Scrub
+	// Scheduler paces the passes that an operator has requested. It may be nil.
 	Scheduler *background.Scheduler
 	// CheckMetadata verifies the metadata log. It may be nil.
 	CheckMetadata func(context.Context) error
@@ -62,7 +64,7 @@ type Config struct {
 type Scrubber struct {
 	cfg       Config
 	state     *state
-	throttle  throttle
+	throttle  *throttle
 	bytesRead atomic.Int64
 	// requested interrupts Run after an operator's request.
 	requested chan struct{}
@@ -81,7 +83,7 @@ func New(cfg Config) *Scrubber {
 	cfg.IntervalMs = func() int64 { return aging.ScaleMs(configuredMs()) }
 	return &Scrubber{
 		cfg: cfg, state: loadState(cfg.Dirs.Table(sidecar.ScrubState), cfg.Logger),
-		throttle:  throttle{rate: cfg.BytesPerSecond, scheduler: cfg.Scheduler, turn: make(chan struct{}, 1)},
+		throttle:  newThrottle(cfg.Limit, cfg.Scheduler),
 		requested: make(chan struct{}, 1), peers: peers{dial: cfg.Dial, links: map[kafka.BrokerID]peerLink{}},
 	}
 }
@@ -158,9 +160,8 @@ func (s *Scrubber) saveIfDue() {
 
 // plan returns the requested replicas, or otherwise the due replicas, oldest first.
 func (s *Scrubber) plan() []task {
-	storedBytes := s.refresh()
+	s.refresh()
 	im, now, interval := s.cfg.Image(), nowMs(), s.cfg.IntervalMs()
-	s.throttle.require(storedBytes, interval)
 	var requested, regular []task
 	due := map[kafka.TopicPartition]bool{}
 	s.state.each(func(r *core.Replica) {
@@ -192,23 +193,20 @@ func (s *Scrubber) plan() []task {
 	return regular
 }
 
-// refresh updates the list of replicas, and returns their total size. It opens no log, so an unopened log counts with its last measured size.
-func (s *Scrubber) refresh() (storedBytes int64) {
+// refresh updates the list of replicas. It opens no log.
+func (s *Scrubber) refresh() {
 	im := s.cfg.Image()
 	s.state.track(s.cfg.Replicas.Hosted, func(r *core.Replica, p *replica.Partition) {
 		var start kafka.Offset
 		assigned := im.Partition(r.TopicID, r.Partition)
-		size := max(r.Size, 0)
 		if l := p.Log(); l != nil {
-			start, size = l.LocalStart(), l.Size()
+			start = l.LocalStart()
 			r.ObserveLog(describe(l), assigned != nil && slices.Contains(assigned.ISR, s.cfg.Self))
 		}
 		if assigned != nil {
 			r.DropObsolete(assigned.Replicas, start)
 		}
-		storedBytes += size
 	})
-	return storedBytes
 }
 
 // measure records the sizes of replicas, and returns their sum. It opens no log.

@@ -6,39 +6,45 @@ import (
 	"time"
 
 	"kvorum/broker/background"
-	backgroundcore "kvorum/broker/background/core"
+	"kvorum/config"
 	"kvorum/internal/clock"
 )
 
-func TestSchedulerOnlyLowersTheRate(t *testing.T) {
-	const weekMs = 7 * 24 * 3600 * 1000
-	for _, c := range []struct {
-		producing               bool
-		storedBytes, intervalMs int64
-		low, high               int
+// The disk reads 500 MiB/s, and producers write a given number of bytes during each read.
+func TestRateOfAPass(t *testing.T) {
+	for name, c := range map[string]struct {
+		requested bool
+		limit     string
+		produced  int
+		want      int
 	}{
-		{false, 0, weekMs, 16, 16},
-		{true, 1e12, weekMs, 3, 5},
-		{true, 5e12, weekMs, 9, 10}, // A pass in one week needs 7.9 MiB/s.
-		{true, 50e12, weekMs, 15, 16},
-		{true, 50e12, 0, 3, 5},
+		"periodic":                        {false, "", 0, 16},
+		"periodic beside producers":       {false, "", 128 << 10, 16},
+		"requested":                       {true, "", 0, 500},
+		"requested beside producers":      {true, "", 128 << 10, 250},
+		"requested with a limit":          {true, "16777216", 0, 16},
+		"requested with a limit too high": {true, "1073741824", 128 << 10, 250},
 	} {
 		synctest.Test(t, func(t *testing.T) {
+			var layers config.Layers
+			if c.limit != "" {
+				layers.Cluster = map[string]string{"kvorum.scrub.bytes.per.second": c.limit}
+			}
 			s := background.New(background.Config{Clock: clock.System})
-			th := throttle{rate: func() int64 { return 16 << 20 }, scheduler: s, turn: make(chan struct{}, 1)}
-			th.require(c.storedBytes, c.intervalMs)
-			reads := 0
+			th, reads := newThrottle(layers.Scrub, s), 0
 			for started := time.Now(); time.Since(started) < time.Minute; reads++ {
-				if c.producing {
-					s.Observe(time.Now(), time.Millisecond)
-					s.Charge(backgroundcore.Recovery, 1) // holds the scrubber at its minimum
-				}
-				if err := th.do(t.Context(), func() (int64, error) { return 1 << 20, nil }); err != nil {
+				err := th.do(t.Context(), c.requested, func() (int64, error) {
+					if time.Sleep(2 * time.Millisecond); c.produced > 0 {
+						s.Produced(time.Now(), c.produced, time.Millisecond)
+					}
+					return 1 << 20, nil
+				})
+				if err != nil {
 					t.Fatal(err)
 				}
 			}
-			if rate := reads / 60; rate < c.low || rate > c.high {
-				t.Errorf("%+v: got %d MiB/s", c, rate)
+			if got := reads / 60; got != c.want {
+				t.Errorf("%s: got %d MiB/s, want %d", name, got, c.want)
 			}
 		})
 	}

@@ -157,7 +157,7 @@ func (p *partition) read(from kafka.Offset, bytesLeft int) replica.FetchResult {
 	var out [1]replica.FetchResult
 	return p.s.Replicas.Fetch(p.ctx, replica.FetchOptions{
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: p.settings.Isolation, MaxBytes: bytesLeft,
-		ConsumerID: replicacore.ConsumerID{ShareGroup: p.Group}, CallerStartsDownloads: true,
+		ForClient: true, CallerStartsDownloads: true,
 	}, in[:], out[:0])[0]
 }
 
@@ -268,6 +268,6 @@ func (s *Shares) awaitRecords(ctx context.Context, q *Fetch, in []replica.FetchP
 	replica.ReleaseAll(s.Replicas.Fetch(ctx, replica.FetchOptions{
 		Replica: replica.Consumer, BrokerEpoch: kafka.NoBrokerEpoch, Isolation: s.Settings(q.Group).Isolation,
 		MinBytes: max(1, min(q.MinBytes, q.MaxBytes)), MaxBytes: q.MaxBytes, MaxWait: time.Until(deadline), Peek: true,
-		ConsumerID: replicacore.ConsumerID{ShareGroup: q.Group},
+		ForClient: true,
 	}, in, nil))
 }

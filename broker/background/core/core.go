@@ -1,186 +1,116 @@
-// Package core decides how fast a broker's background work may run. It adjusts one throughput limit so that the 99th percentile of produce latency stays
-// near a reference, which it measures while no work runs. See docs/internals/design/0030-background-work.md.
+// Package core divides a broker's time between producers and background work. Each period starts with a pause of at most half of the period, in which the
+// work that exceeds its share waits. The decisions depend only on byte counts. See docs/internals/design/0030-background-work.md.
 //
 //kvorum:pure
 package core
 
-import (
-	"math"
-	"time"
-
-	"kvorum/broker/loadmeter/latencies"
-)
+import "time"
 
 const (
-	// Window is the shortest period after which the shell calls Observe.
-	Window = 100 * time.Millisecond
-	// MaxDelay is the longest delay after one unit of work. It bounds how long a partition waits behind many others, and how long a delay outlasts its cause.
-	MaxDelay = 5 * time.Second
-
-	// A request is slow if it exceeds the reference by both slowRise of the reference and minSlowRise. The second covers the jitter of thread scheduling.
-	slowRise    = 0.75
-	minSlowRise = 500 * time.Microsecond
-	// The limit is steady when slowShare of the requests are slow, or slowPerSecond requests on a broker with little traffic. A few monitoring requests
-	// can therefore never slow the work down. The share is below 1 %, because a broker does not see the delays before it has read a request.
-	slowShare     = 0.007
-	slowPerSecond = 1
-	// doublingTime is the time in which the limit doubles if no request is slow. The limit falls by at most half in one window.
-	doublingTime = time.Second
-	// maxLimit exceeds the throughput of any work. The limit can fall from it to the minimum in 12 windows.
-	maxLimit = 16 << 30
-
-	// loadTimeout is the time without a produce request after which the work runs at full speed.
-	loadTimeout = 2 * time.Second
-	// recoveryTimeout is how long other work remains at its minimum after a unit of Recovery.
-	recoveryTimeout = time.Second
-	// settleTime is how long a unit of work is assumed to affect the latency.
-	settleTime = 50 * time.Millisecond
-
-	// All work pauses for pauseLength in every pausePeriod, so that the reference can be measured. The pauses follow the wall clock. If brokers paused at
-	// different times, each would measure the others' work as its reference, and they would raise each other's limits without bound.
-	pausePeriod = 10 * time.Second
-	pauseLength = 500 * time.Millisecond
-	// runningShare is the share of the time outside the pauses.
-	runningShare = 1 - float64(pauseLength)/float64(pausePeriod)
+	// Period is the time from the start of one pause to the start of the next. It is long compared with a unit of work and with the offset between
+	// synchronized clocks, and short compared with every timeout.
+	Period = 200 * time.Millisecond
+	// MaxPause is the longest pause. Work therefore runs for at least half of the time, whatever the load.
+	MaxPause = Period / 2
+	// shareFactor is the number of bytes that a flow may process for each produced byte without pausing. A flow that follows the logs therefore gains on them.
+	shareFactor = 2
+	// The pause reaches MaxPause when the producers write one byte for every contentionFactor bytes of work, and is proportionally shorter below that. The
+	// factor is large, because a produced byte is also replicated and flushed, and because the work has already slowed the producers down.
+	contentionFactor = 16
 )
 
-// Core is the state of one broker's scheduler. The zero value is ready for use.
+// Core is the state of one broker's scheduler. The zero value is ready for use. Advance must precede the other methods.
 type Core struct {
-	reference reference
-	// limit is the throughput in bytes per second that each kind of work may reach under client load, unless its minimum is higher.
-	limit float64
-	kinds [Kinds]kindState
+	// start is the start of the current period. Periods follow the wall clock, so that the brokers of a cluster pause together: a producer also waits for
+	// the followers, and a follower receives copies from several leaders.
+	start time.Time
+	// producedBefore is the number of bytes that had been produced when Advance first saw the current period.
+	producedBefore int64
+	// pause is the length of the current period's pause.
+	pause time.Duration
+	// flows holds the flows that have worked in this period or the previous one, or that still exceed their share.
+	flows map[Flow]flowState
 
-	// requestAt is the approximate time of the latest request.
-	requestAt time.Time
-	// workAt and recoveryAt are the times of the latest units. delayedUntil is the end of the latest delay between two units.
-	workAt, recoveryAt, delayedUntil time.Time
-	// limitedUntil is the end of the latest delay that a higher limit would have shortened.
-	limitedUntil time.Time
+	delayed [Kinds]time.Duration
+	// waiting is true for a kind whose wait in the current pause has been added to delayed.
+	waiting [Kinds]bool
 }
 
-type kindState struct {
-	// dueAt is the time at which the rate allows all units that have been charged.
-	dueAt time.Time
-	// inflow is the rate in bytes per second at which the logs grow that this kind must process, and inflowAt the time of its latest update.
-	inflow   float64
-	inflowAt time.Time
-	// required is the throughput that the work needs to meet its deadline, or 0.
-	required float64
+type flowState struct {
+	// bytes and previousBytes are the work of the current and of the previous period.
+	bytes, previousBytes int64
+	// excess is the number of bytes by which the flow was ahead of its share at the start of the period. It is limited to one period's share in either
+	// direction, so that neither a burst nor idle time has a lasting effect.
+	excess int64
 }
 
-// Observe processes the produce requests that have completed between two times.
-func (c *Core) Observe(from, to time.Time, requests *latencies.Histogram) {
-	if requests.Requests() > 0 {
-		// A request would have ended a complete window, so all requests but the last are from the start of a long one.
-		c.requestAt = earlier(to, from.Add(Window))
+// Advance moves to the period that contains now. produced is the total number of bytes that producers have written.
+func (c *Core) Advance(now time.Time, produced int64) {
+	start := now.Truncate(Period)
+	if start.Equal(c.start) {
+		return
 	}
-	quiet := c.workAt.Before(from.Add(-settleTime))
-	// A window that falls between two units does not count as a reference, because it would contain the work of other brokers.
-	between := c.delayedUntil.After(from) && pauseRemaining(from) < to.Sub(from)
-	switch {
-	case quiet && !between:
-		c.reference.add(to, requests)
-	case c.Limiting(to):
-		c.adjust(from, to, requests)
+	if start.Equal(c.start.Add(Period)) {
+		c.divide(produced - c.producedBefore)
+	} else { // No work has run for a whole period, or the clock has been set.
+		c.pause, c.flows = 0, nil
 	}
+	c.start = start
+	c.producedBefore = produced
+	c.waiting = [Kinds]bool{}
 }
 
-// adjust moves the limit in proportion to the difference between the tolerated and the actual number of slow requests.
-func (c *Core) adjust(from, to time.Time, requests *latencies.Histogram) {
-	elapsed := min(to.Sub(from), doublingTime)
-	tolerated, slow := max(slowShare*float64(requests.Requests()), slowPerSecond*elapsed.Seconds()), 0.0
-	if p99 := c.reference.p99; p99 > 0 {
-		slow = float64(requests.Above(p99 + max(time.Duration(slowRise*float64(p99)), minSlowRise)))
-	}
-	doublings := max((1-slow/tolerated)*elapsed.Seconds()/doublingTime.Seconds(), -1)
-	if doublings < 0 || c.limitedUntil.After(from) { // A limit that delays nothing must not grow, or it would take long to become effective again.
-		c.limit = min(max(max(c.limit, minRate)*math.Exp2(doublings), minRate), maxLimit)
-	}
-}
-
-// Limiting reports whether clients are producing, so that the limit applies.
-func (c *Core) Limiting(now time.Time) bool { return now.Before(c.requestAt.Add(loadTimeout)) }
-
-func (c *Core) recovering(now time.Time) bool { return now.Before(c.recoveryAt.Add(recoveryTimeout)) }
-
-// Reference returns the 99th percentile of produce latency without background work, or 0 if it is not known yet.
-func (c *Core) Reference() time.Duration { return c.reference.p99 }
-
-// Rate returns the throughput in bytes per second that a kind of work may reach between two pauses. It is infinite if the work is not limited.
-func (c *Core) Rate(now time.Time, kind Kind) float64 {
-	if kind == Recovery || !c.Limiting(now) {
-		return math.Inf(1)
-	}
-	minimum := max(kind.minimum(c.kinds[kind].inflow), c.kinds[kind].required) / runningShare
-	if c.recovering(now) {
-		return minimum
-	}
-	return max(c.limit, minimum)
-}
-
-// Charge records a unit of work that has just been performed, and returns how long its performer must wait before the next unit.
-func (c *Core) Charge(now time.Time, kind Kind, bytes int) time.Duration {
-	if kind == Recovery {
-		c.recoveryAt = now
-		return 0
-	}
-	c.workAt = now
-	k, rate := &c.kinds[kind], c.Rate(now, kind)
-	if math.IsInf(rate, 1) {
-		k.dueAt = now
-		return 0
-	}
-	cost := time.Duration(min(float64(bytes)/rate, MaxDelay.Seconds()) * float64(time.Second))
-	// The time that the unit took counts toward its cost, as does a late timer. Idle time earns no more than that.
-	k.dueAt = earlier(later(k.dueAt, now.Add(-max(cost, timerSlack))).Add(cost), now.Add(MaxDelay))
-	if k.dueAt.After(now) {
-		c.delayedUntil = later(c.delayedUntil, k.dueAt)
-		// A pause moves dueAt to its end, so the units during and just after the pause are delayed at any limit.
-		if !c.recovering(now) && pauseRemaining(now) == 0 && pauseRemaining(now.Add(-settleTime)) == 0 {
-			c.limitedUntil = later(c.limitedUntil, k.dueAt)
+// divide decides, from the period that has ended, which flows wait in the next pause and how long that pause is.
+func (c *Core) divide(produced int64) {
+	share := shareFactor * produced
+	var work int64
+	for flow, f := range c.flows {
+		work += f.bytes
+		if excess := min(max(f.excess+f.bytes-share, -share), share); f.bytes > 0 || excess > 0 {
+			c.flows[flow] = flowState{previousBytes: f.bytes, excess: excess}
+		} else {
+			delete(c.flows, flow)
 		}
 	}
-	if pause := pauseRemaining(later(k.dueAt, now)); pause > 0 {
-		k.dueAt = later(k.dueAt, now).Add(pause)
+	c.pause = 0
+	if work > 0 {
+		c.pause = time.Duration(float64(MaxPause) * min(contentionFactor*float64(produced)/float64(work), 1))
 	}
-	k.dueAt = earlier(k.dueAt, now.Add(MaxDelay))
-	return max(k.dueAt.Sub(now), 0)
 }
 
-// timerSlack is how late a timer may fire without lowering the throughput of small units.
-const timerSlack = 2 * time.Millisecond
-
-// inflowHorizon is the time over which a burst of writes raises a minimum.
-const inflowHorizon = time.Minute
-
-// Grew records how many bytes have been appended, since the previous call, to the logs that a kind of work must process.
-func (c *Core) Grew(now time.Time, kind Kind, bytes int64) {
-	k := &c.kinds[kind]
-	if elapsed := now.Sub(k.inflowAt).Seconds(); !k.inflowAt.IsZero() && elapsed > 0 {
-		k.inflow += (float64(bytes)/elapsed - k.inflow) * -math.Expm1(-elapsed/inflowHorizon.Seconds())
+// Charge records work that a flow has performed.
+func (c *Core) Charge(flow Flow, bytes int) {
+	if c.flows == nil {
+		c.flows = map[Flow]flowState{}
 	}
-	k.inflowAt = now
+	f := c.flows[flow]
+	f.bytes += int64(bytes)
+	c.flows[flow] = f
 }
 
-// Require sets the average throughput in bytes per second that a kind of work needs to meet its deadline.
-func (c *Core) Require(kind Kind, bytesPerSecond float64) { c.kinds[kind].required = bytesPerSecond }
-
-// pauseRemaining returns the rest of the pause that contains t, or 0.
-func pauseRemaining(t time.Time) time.Duration {
-	return max(pauseLength-t.Sub(t.Truncate(pausePeriod)), 0)
+// Delay returns how long a flow must wait before its next unit of work, which is at most MaxPause.
+func (c *Core) Delay(now time.Time, flow Flow) time.Duration {
+	delay := c.start.Add(c.pause).Sub(now)
+	if delay <= 0 || c.flows[flow].excess <= 0 {
+		return 0
+	}
+	if !c.waiting[flow.Kind] {
+		c.waiting[flow.Kind] = true
+		c.delayed[flow.Kind] += delay
+	}
+	return delay
 }
 
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+// Delayed returns the total time for which work of a kind has waited. Concurrent waits count once.
+func (c *Core) Delayed(kind Kind) time.Duration { return c.delayed[kind] }
 
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
+// PausedRate returns the recent throughput, in bytes per second, of the flows of a kind that exceed their share. It is 0 if none does.
+func (c *Core) PausedRate(kind Kind) float64 {
+	var bytes int64
+	for flow, f := range c.flows {
+		if flow.Kind == kind && f.excess > 0 {
+			bytes += f.previousBytes
+		}
 	}
-	return b
+	return float64(bytes) / Period.Seconds()
 }

@@ -2,334 +2,165 @@ package core
 
 import (
 	"math"
-	"math/rand/v2"
 	"testing"
 	"time"
 
-	"kvorum/broker/loadmeter/latencies"
+	"pgregory.net/rapid"
+
 	"kvorum/internal/kafka"
 )
 
-const (
-	mib = 1 << 20
-	// step is the resolution of the simulation.
-	step = 10 * time.Millisecond
-	// deviceRate is the throughput of work that is not delayed.
-	deviceRate = 500 * mib
+var (
+	epoch  = time.Unix(1_800_000_000, 0)
+	upload = Flow{Kind: Upload}
 )
 
-// cluster simulates brokers that share their latency, as leaders and followers do. A request is delayed if it arrives while any broker works.
-type cluster struct {
-	now     time.Time
-	random  *rand.Rand
-	brokers []*broker
-	// requests is the number of produce requests per step and broker. base is their typical latency, and penalty is what a unit of work adds.
-	requests      int
-	base, penalty time.Duration
-	// harmlessRate is the total throughput of work that delays the tolerated share of the requests.
-	harmlessRate float64
-	// lastStep is the number of bytes that the work processed in the previous step.
-	lastStep float64
+// model is a broker on which time passes in steps of a millisecond. Rates are in kB per step, which equals MB/s.
+type model struct {
+	core     Core
+	now      time.Time
+	produced int64
+	// work holds the kB that each flow has processed.
+	work map[Flow]int
 }
 
-type broker struct {
-	Core
-	window      latencies.Histogram
-	windowStart time.Time
-	workers     []*worker
-}
+func newModel() *model { return &model{now: epoch, work: map[Flow]int{}} }
 
-// worker performs units of work as fast as the core allows.
-type worker struct {
-	kind Kind
-	// inflow is the rate at which its logs grow.
-	inflow   float64
-	resumeAt time.Time
-	bytes    float64
-}
-
-func newCluster(brokers int) *cluster {
-	c := &cluster{
-		now: time.Unix(1_700_000_003, 0), random: rand.New(rand.NewPCG(1, 2)), requests: 10, base: 2 * time.Millisecond, penalty: 20 * time.Millisecond,
-		harmlessRate: 64 * mib,
-	}
-	for range brokers {
-		c.brokers = append(c.brokers, &broker{windowStart: c.now})
-	}
-	return c
-}
-
-func (c *cluster) start(broker int, kind Kind) *worker {
-	w := &worker{kind: kind}
-	c.brokers[broker].workers = append(c.brokers[broker].workers, w)
-	return w
-}
-
-// run simulates a period and returns its 99th percentile. Afterward, each worker has the bytes that it processed in that period.
-func (c *cluster) run(length time.Duration) time.Duration {
-	var all latencies.Histogram
-	for _, b := range c.brokers {
-		for _, w := range b.workers {
-			w.bytes = 0
+// step lets each flow work unless it must wait, and then lets the producers write at the rate that the running work leaves them.
+func (m *model) step(speeds map[Flow]int, producers func(working bool) int) (working bool) {
+	m.core.Advance(m.now, m.produced)
+	for flow, speed := range speeds {
+		if m.core.Delay(m.now, flow) == 0 {
+			m.core.Charge(flow, speed*1000)
+			m.work[flow] += speed
+			working = true
 		}
 	}
-	for end := c.now.Add(length); c.now.Before(end); c.now = c.now.Add(step) {
-		disturbed := slowShare * c.lastStep / step.Seconds() / c.harmlessRate
-		c.lastStep = 0
-		for _, b := range c.brokers {
-			for range c.requests {
-				latency := c.base/2 + time.Duration(c.random.Int64N(int64(c.base)))
-				if c.random.Float64() < disturbed {
-					latency += c.penalty
-				}
-				b.window[latencies.Bucket(latency)]++
-				all[latencies.Bucket(latency)]++
-			}
-			if c.now.Sub(b.windowStart) >= Window {
-				b.Observe(b.windowStart, c.now, &b.window)
-				b.window, b.windowStart = latencies.Histogram{}, c.now
-			}
-			for _, w := range b.workers {
-				c.work(b, w)
-			}
+	m.produced += int64(producers(working)) * 1000
+	m.now = m.now.Add(time.Millisecond)
+	return working
+}
+
+const steps = 20_000
+
+func (m *model) run(speeds map[Flow]int, producers func(working bool) int) *model {
+	for range steps {
+		m.step(speeds, producers)
+	}
+	return m
+}
+
+func (m *model) rate(flow Flow) float64 { return float64(m.work[flow]) / steps }
+
+func steady(rate int) func(bool) int { return func(bool) int { return rate } }
+
+func TestThroughputOfWork(t *testing.T) {
+	for name, c := range map[string]struct {
+		produced, speed int
+		want            float64
+	}{
+		"without producers":                    {0, 700, 700},
+		"beside light producers":               {1, 700, 692},
+		"beside moderate producers":            {10, 700, 608},
+		"beside heavy producers":               {50, 700, 350},
+		"if half is less than its share":       {100, 300, 200},
+		"if it is barely above its share":      {100, 210, 200},
+		"if it is slower than its share":       {100, 150, 150},
+		"if a throttle holds it below a share": {100, 10, 10},
+	} {
+		got := newModel().run(map[Flow]int{upload: c.speed}, steady(c.produced)).rate(upload)
+		if math.Abs(got-c.want) > c.want/50 {
+			t.Errorf("%s: got %.0f MB/s, want %.0f", name, got, c.want)
 		}
 	}
-	return all.Percentile(99)
 }
 
-func (c *cluster) work(b *broker, w *worker) {
-	const unit = 256 << 10
-	b.Grew(c.now, w.kind, int64(w.inflow*step.Seconds()))
-	for at := later(c.now, w.resumeAt); at.Before(c.now.Add(step)); at = w.resumeAt {
-		at = at.Add(unit * time.Second / deviceRate)
-		w.resumeAt = at.Add(b.Charge(at, w.kind, unit))
-		w.bytes, c.lastStep = w.bytes+unit, c.lastStep+unit
+func TestSaturatedProducersKeepHalfHoweverManyFlowsRun(t *testing.T) {
+	const alone, crowdedOut = 100, 10
+	for _, followers := range []kafka.BrokerID{1, 2, 3} {
+		speeds := map[Flow]int{}
+		for id := range followers {
+			speeds[Flow{Recovery, id}] = 1000 / int(followers)
+		}
+		m := newModel().run(speeds, func(working bool) int {
+			if working {
+				return crowdedOut
+			}
+			return alone
+		})
+		if got := m.produced / 1000 / steps; got < alone/2 {
+			t.Errorf("%d followers: the producers wrote %d of %d MB/s", followers, got, alone)
+		}
 	}
 }
 
-// wantRate checks a worker's throughput in the latest run, in MiB/s.
-func wantRate(t *testing.T, w *worker, length time.Duration, low, high float64) {
-	t.Helper()
-	if rate := w.bytes / length.Seconds() / mib; rate < low || rate > high {
-		t.Errorf("%s ran at %.1f MiB/s, want %v to %v", w.kind, rate, low, high)
+func TestSlowFollowerDoesNotWaitForAFastOne(t *testing.T) {
+	slow, fast := Flow{Reassignment, 1}, Flow{Reassignment, 2}
+	m := newModel().run(map[Flow]int{slow: 120, fast: 700}, steady(100))
+	if m.rate(slow) != 120 || m.rate(fast) > 360 {
+		t.Errorf("got %.0f and %.0f MB/s", m.rate(slow), m.rate(fast))
 	}
 }
 
-func TestWorkRunsAtFullSpeedWithoutClients(t *testing.T) {
-	c := newCluster(1)
-	w := c.start(0, Upload)
-	c.run(time.Minute)
-	c.requests = 0
-	c.run(loadTimeout + pauseLength)
-	c.run(time.Minute)
-	wantRate(t, w, time.Minute, 499, 501)
-}
-
-func TestLimitSettlesAtTheToleratedShareOfSlowRequests(t *testing.T) {
-	c := newCluster(1)
-	c.run(10 * time.Second)
-	w := c.start(0, Reassignment)
-	c.run(10 * time.Second)
-	c.run(5 * time.Minute)
-	wantRate(t, w, 5*time.Minute, 50, 70)
-}
-
-func TestHarmlessWorkLosesOnlyThePauses(t *testing.T) {
-	c := newCluster(1)
-	c.penalty = 0
-	w := c.start(0, RemoteRead)
-	c.run(20 * time.Second)
-	c.run(time.Minute)
-	wantRate(t, w, time.Minute, 470, 480)
-}
-
-func TestLimitReactsQuicklyAfterLongHarmlessWork(t *testing.T) {
-	c := newCluster(1)
-	c.penalty = 0
-	w := c.start(0, Upload)
-	c.run(10 * time.Minute)
-	c.penalty = 20 * time.Millisecond
-	c.run(2 * time.Second)
-	c.run(5 * time.Second)
-	wantRate(t, w, 5*time.Second, 30, 100)
-}
-
-// The work is slower than the limit soon, so only the pauses or Recovery delay it.
-func TestLimitGrowsOnlyWhileItDelaysWork(t *testing.T) {
-	const unit = 64 << 10
-	var fast latencies.Histogram
-	fast[latencies.Bucket(time.Millisecond)] = sampleRequests
-	for _, recovery := range []bool{false, true} {
+func TestWorkRunsInTheSecondHalfOfEveryPeriod(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
 		var c Core
-		var resumeAt [2]time.Time
-		now := time.Unix(1_700_000_000, 0)
-		for i := range 10 * time.Minute / step {
-			if now = now.Add(step); i%(Window/step) == 0 {
-				c.Observe(now.Add(-Window), now, &fast)
-			}
-			if recovery {
-				c.Charge(now, Recovery, 1)
-			}
-			for w := range resumeAt {
-				if !now.Before(resumeAt[w]) {
-					resumeAt[w] = now.Add(c.Charge(now, Upload, unit))
-				}
+		var produced int64
+		now := epoch
+		for range 200 {
+			now = now.Add(time.Duration(rapid.Int64Range(-int64(Period)/4, int64(Period)).Draw(t, "elapsed"))) // The clock can be set back.
+			produced += rapid.Int64Range(0, 1<<30).Draw(t, "produced")
+			flow := Flow{Kind: Kind(rapid.IntRange(0, 1).Draw(t, "kind"))}
+			c.Advance(now, produced)
+			c.Charge(flow, rapid.IntRange(0, 1<<33).Draw(t, "bytes"))
+			if delay, left := c.Delay(now, flow), max(Period/2-now.Sub(now.Truncate(Period)), 0); delay < 0 || delay > left {
+				t.Fatalf("got a delay of %v, but the first half of the period ends in %v", delay, left)
 			}
 		}
-		if c.limit > 128*mib || recovery && c.limit > minRate {
-			t.Errorf("recovery %v: the limit is %.0f MiB/s", recovery, c.limit/mib)
+	})
+}
+
+func TestWorkKeepsItsShareAtAnySteadyLoad(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		produced, speed := rapid.IntRange(0, 500).Draw(t, "produced"), rapid.IntRange(1, 2000).Draw(t, "speed")
+		got := newModel().run(map[Flow]int{upload: speed}, steady(produced)).rate(upload)
+		if want := float64(max(speed/2, min(speed, shareFactor*produced))); got < 0.99*want {
+			t.Fatalf("got %.1f MB/s, want at least %.0f", got, want)
 		}
-	}
+	})
 }
 
-func TestLimitIsCapped(t *testing.T) {
-	c := newCluster(1)
-	for range 60 {
-		c.brokers[0].Charge(c.now, Upload, math.MaxInt)
-		c.run(time.Second)
-	}
-	if got := c.brokers[0].limit; got != maxLimit {
-		t.Errorf("the limit is %v", got)
-	}
-}
-
-func TestFewSlowRequestsDoNotSlowWorkDown(t *testing.T) {
-	var c Core
-	var fast, slow latencies.Histogram
-	fast[latencies.Bucket(time.Millisecond)], slow[latencies.Bucket(time.Second)] = sampleRequests, 1
-	now := time.Unix(1_700_000_001, 0)
-	c.Observe(now.Add(-Window), now, &fast)
-	for range 100 {
-		c.Charge(now, Upload, 1<<30)
-		c.Observe(now, now.Add(time.Second), &slow)
-		c.Observe(now.Add(time.Second), now.Add(1500*time.Millisecond), new(latencies.Histogram))
-		now = now.Add(1500 * time.Millisecond)
-	}
-	if rate := c.Rate(now, Upload); rate < deviceRate {
-		t.Errorf("the limit is %.0f MiB/s", rate/mib)
-	}
-}
-
-// A slow follower or a new workload raises the latency while the work runs, and the old latency returns later.
-func TestReferenceFollowsUnrelatedLatency(t *testing.T) {
-	c := newCluster(1)
-	c.run(10 * time.Second)
-	w := c.start(0, Upload)
-	c.run(time.Minute)
-	c.base, c.penalty = 50*time.Millisecond, 500*time.Millisecond
-	c.run(20 * time.Second)
-	wantRate(t, w, 20*time.Second, 3.9, 8)
-	c.run(time.Minute)
-	c.run(time.Minute)
-	wantRate(t, w, time.Minute, 45, 80)
-	c.base, c.penalty = 2*time.Millisecond, 20*time.Millisecond
-	c.run(time.Minute)
-	c.run(time.Minute)
-	wantRate(t, w, time.Minute, 45, 80)
-}
-
-func TestBrokersDoNotRaiseEachOthersReference(t *testing.T) {
-	c := newCluster(3)
-	idle := c.run(10 * time.Second)
-	for i := range c.brokers {
-		c.start(i, Scrub)
-		c.run(3 * time.Second)
-	}
-	c.run(20 * time.Minute)
-	for i, b := range c.brokers {
-		if b.Reference() > idle*9/8 {
-			t.Errorf("broker %d has a reference of %v, want %v", i, b.Reference(), idle)
+func TestPausesEndOnePeriodAfterTheProducersStop(t *testing.T) {
+	speeds := map[Flow]int{upload: 700}
+	m := newModel().run(speeds, steady(100))
+	for i := range steps {
+		if !m.step(speeds, steady(0)) && time.Duration(i)*time.Millisecond >= Period {
+			t.Fatalf("the work waits after %d ms", i)
 		}
 	}
 }
 
-func TestEveryKindKeepsItsMinimumWhenAnyWorkHurts(t *testing.T) {
-	c := newCluster(1)
-	c.harmlessRate = mib / 10
-	c.run(10 * time.Second)
-	want := map[*worker]float64{}
-	for kind, minimum := range map[Kind]float64{Upload: 4 + 1.5*100, RemoteRead: 4, Reassignment: 4, DirectoryMove: 4, Compaction: 4 + 8*10, Scrub: 4} {
-		w := c.start(0, kind)
-		w.inflow, want[w] = map[Kind]float64{Upload: 100 * mib, Compaction: 10 * mib}[kind], minimum
-	}
-	c.run(6 * inflowHorizon)
-	c.run(5 * time.Minute)
-	for w, minimum := range want {
-		wantRate(t, w, 5*time.Minute, minimum*0.99, minimum*1.1)
+func TestWritesOfAnIdleTimeDoNotDelayLaterWork(t *testing.T) {
+	m := newModel().run(map[Flow]int{upload: 700}, steady(100))
+	later := m.now.Add(time.Minute)
+	if m.core.Advance(later, m.produced+1000); m.core.Delay(later, upload) != 0 || len(m.core.flows) != 0 {
+		t.Errorf("got %+v", m.core)
 	}
 }
 
-func TestRecoveryIsNeverDelayedAndHoldsOtherWorkAtItsMinimum(t *testing.T) {
-	c := newCluster(1)
-	c.penalty = 0
-	optional := c.start(0, Reassignment)
-	c.run(time.Minute)
-	recovery := c.start(0, Recovery)
-	c.run(time.Second)
-	c.run(time.Minute)
-	wantRate(t, recovery, time.Minute, 499, 501)
-	wantRate(t, optional, time.Minute, 3.9, 4.4)
-	c.brokers[0].workers = []*worker{optional}
-	c.run(20 * time.Second)
-	c.run(time.Minute)
-	wantRate(t, optional, time.Minute, 470, 480)
-}
-
-func TestNoDelayExceedsMaxDelay(t *testing.T) {
-	c := newCluster(1)
-	c.run(time.Second)
-	for range 1000 {
-		if delay := c.brokers[0].Charge(c.now, RemoteRead, math.MaxInt32); delay > MaxDelay {
-			t.Fatalf("got a delay of %v", delay)
-		}
-	}
-	if delay := c.brokers[0].Charge(c.now.Add(MaxDelay), RemoteRead, 1); delay != 0 {
-		t.Errorf("a delay of %v has outlasted the load", delay)
+func TestIdleFlowsAreForgotten(t *testing.T) {
+	m := newModel().run(map[Flow]int{upload: 700, {Recovery, 1}: 1}, steady(100)).run(nil, steady(100))
+	if len(m.core.flows) != 0 {
+		t.Errorf("got %+v", m.core.flows)
 	}
 }
 
-// Every charged unit waits for as long as the scheduler can make it wait.
-func TestReaderOutrunsAnyWriteRate(t *testing.T) {
-	const unit, unitTime, initialLag = 100, time.Millisecond, 10_000_000
-	for _, perSecond := range []float64{10, 1000, 40_000} {
-		var catchUp CatchUp
-		var elapsed time.Duration
-		position, end := kafka.Offset(0), kafka.Offset(initialLag)
-		for position < end {
-			if limit := 1.01*initialLag/perSecond + 2*MaxDelay.Seconds(); elapsed.Seconds() > limit {
-				t.Fatalf("at %v records/s, the lag is still %d after %v", perSecond, end-position, elapsed)
-			}
-			position, elapsed = min(position+unit, end), elapsed+unitTime
-			if catchUp.Advance(position, end) {
-				elapsed += MaxDelay
-			}
-			if position < end {
-				end = initialLag + kafka.Offset(perSecond*elapsed.Seconds())
-			}
-		}
+func TestConcurrentWaitsCountOnce(t *testing.T) {
+	m := newModel().run(map[Flow]int{{Recovery, 1}: 600, {Recovery, 2}: 400, upload: 1}, steady(70))
+	if got, want := m.core.Delayed(Recovery), steps*time.Millisecond/2-MaxPause; got != want || m.core.Delayed(Upload) != 0 {
+		t.Errorf("got %v and %v, want %v and 0", got, m.core.Delayed(Upload), want)
 	}
-}
-
-func TestReaderOfAnIdleLogIsAlwaysCharged(t *testing.T) {
-	var catchUp CatchUp
-	for _, position := range []kafka.Offset{500, 600, 0, 100, 999} {
-		if !catchUp.Advance(position, 1000) {
-			t.Errorf("the read up to offset %d was not charged", position)
-		}
-	}
-	if catchUp.Advance(1000, 1000) {
-		t.Error("a reader that has caught up was charged")
-	}
-}
-
-func TestReaderSavesNoCreditBeyondItsLag(t *testing.T) {
-	const lag = 100
-	var catchUp CatchUp
-	for position := range kafka.Offset(100 * lag) {
-		catchUp.Advance(position, position+lag)
-	}
-	catchUp.Advance(0, 101*lag)
-	if !catchUp.Advance(2*lag, 101*lag) {
-		t.Error("a reader that has started again was not charged")
+	if got := m.core.PausedRate(Recovery); math.Round(got) != 500e6 || m.core.PausedRate(Upload) != 0 {
+		t.Errorf("got rates of %v and %v", got, m.core.PausedRate(Upload))
 	}
 }

@@ -1,5 +1,7 @@
 package core
 
+import "kvorum/internal/kafka"
+
 // Kind is a kind of background work.
 type Kind uint8
 
@@ -8,15 +10,15 @@ const (
 	Upload Kind = iota
 	// RemoteRead serves consumers from remote storage.
 	RemoteRead
-	// Reassignment copies a partition that has all its replicas to an additional broker.
+	// Reassignment copies a partition to a replica that a reassignment adds.
 	Reassignment
 	// DirectoryMove copies a replica to another log directory.
 	DirectoryMove
 	// Compaction is the work of the log cleaner.
 	Compaction
-	// Scrub verifies the stored records.
+	// Scrub verifies the stored records at an operator's request.
 	Scrub
-	// Recovery restores redundancy: it copies an under-replicated partition, or repairs a replica. It is never delayed.
+	// Recovery copies a partition to an existing replica that has fallen behind or is being rebuilt.
 	Recovery
 	// Kinds is the number of kinds.
 	Kinds
@@ -27,24 +29,10 @@ func (k Kind) String() string {
 	return [Kinds]string{"upload", "remote_read", "reassignment", "directory_move", "compaction", "scrub", "recovery"}[k]
 }
 
-const (
-	// minRate is the throughput in bytes per second that every kind of work is allowed, whatever the latency.
-	minRate = 4 << 20
-	// uploadFactor lets uploads outrun the producers.
-	uploadFactor = 1.5
-	// compactionFactor exceeds the I/O that an appended byte causes at the default min.cleanable.dirty.ratio, which is at most five bytes. At a lower ratio,
-	// the dirty part grows until this factor is enough.
-	compactionFactor = 8
-)
-
-// minimum returns the average throughput that a kind of work is allowed, given the rate at which its logs grow.
-func (k Kind) minimum(inflow float64) float64 {
-	switch k {
-	case Upload:
-		return minRate + uploadFactor*inflow
-	case Compaction:
-		return minRate + compactionFactor*inflow
-	default:
-		return minRate
-	}
+// Flow is the work that has one share: all work of one kind, or the copies of one kind to one follower. Each follower has its own share, because each must
+// gain on the logs.
+type Flow struct {
+	Kind Kind
+	// Follower is the broker that receives a Reassignment or a Recovery. Other kinds leave it zero.
+	Follower kafka.BrokerID
 }

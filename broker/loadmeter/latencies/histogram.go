@@ -34,13 +34,6 @@ func upperBound(bucket int) time.Duration {
 	return time.Duration(int64(bucket-shift*subBuckets+1)<<shift-1) * time.Microsecond
 }
 
-// Add adds the requests of another histogram.
-func (h *Histogram) Add(other *Histogram) {
-	for i, n := range other {
-		h[i] += n
-	}
-}
-
 // Since returns the requests that have been counted since h had the value earlier.
 func (h *Histogram) Since(earlier *Histogram) (added Histogram) {
 	for i, n := range h {
@@ -51,9 +44,6 @@ func (h *Histogram) Since(earlier *Histogram) (added Histogram) {
 
 // Requests returns the number of requests.
 func (h *Histogram) Requests() int64 { return sum(h[:]) }
-
-// Above returns the number of requests in the buckets above the one that counts d.
-func (h *Histogram) Above(d time.Duration) int64 { return sum(h[Bucket(d)+1:]) }
 
 // Percentile returns an upper bound for the pth percentile, or 0 if there are no requests.
 func (h *Histogram) Percentile(p int64) time.Duration {

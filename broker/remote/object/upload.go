@@ -24,11 +24,11 @@ type Source struct {
 	// Log holds Segment.Size bytes of record batches.
 	Log     io.ReaderAt
 	Indexes Indexes
-	// Pace is called after each step of the upload with its share of the segment's bytes, and may delay the next step. It may be nil.
+	// Pace is called with the size of each step that has been read, and may delay the next step. It may be nil.
 	Pace func(bytes int) error
 }
 
-// stepBytes is the size of the steps in which a chunk is read and then passed to the store. A whole chunk would occupy a CPU for milliseconds.
+// stepBytes is the size of the steps in which a chunk is read, so that a pause does not have to wait for a whole chunk.
 const stepBytes = 128 << 10
 
 // Upload writes the log, the indexes and finally the manifest. It holds one chunk of the log in memory at a time. If a record batch is corrupt, the error
@@ -120,19 +120,16 @@ func (u *upload) Read(p []byte) (int, error) {
 		}
 		u.pending, u.err = u.nextChunk()
 	}
-	n := copy(p, u.pending[:min(len(u.pending), stepBytes)])
-	if u.pending = u.pending[n:]; u.err == nil {
-		u.err = u.pace(n)
-	}
+	n := copy(p, u.pending)
+	u.pending = u.pending[n:]
 	return n, u.err
 }
 
-// pace reports half of a step, because every byte is part of two steps.
 func (u *upload) pace(bytes int) error {
 	if u.source.Pace == nil {
 		return nil
 	}
-	return u.source.Pace(bytes / 2)
+	return u.source.Pace(bytes)
 }
 
 // readChunk fills chunk from a position of the log, and verifies it.

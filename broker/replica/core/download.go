@@ -8,7 +8,7 @@ import (
 // Download is the state in which a read of remote storage has left one partition of a fetch. A fetch reads the cache for all its partitions first, and
 // then calls StartDownloads.
 type Download struct {
-	// Active is true if the read returned records, its download is in progress, or it is paced after returning records.
+	// Active is true if the read returned records, its download is in progress, or it waits in a pause of background work.
 	Active bool
 	// Start is nil unless the read needs a download that has not started. Unless force is true, it starts the download only if no unread chunk must be
 	// evicted for it. It reports whether the download is in progress.

@@ -49,12 +49,6 @@ func ReadableTo(highWatermark, end kafka.Offset) kafka.Offset {
 	return highWatermark
 }
 
-// ConsumerID identifies a consumer by its connection, or a share group by its name. The zero value stands for the broker's own reads.
-type ConsumerID struct {
-	Conn       uint64
-	ShareGroup string
-}
-
 // RemoteRead is a read of records that are only in remote storage.
 type RemoteRead struct {
 	// The read starts with the batch that contains Offset, and returns only batches that start below UpTo.

@@ -36,7 +36,8 @@ type Move struct {
 	failures     int   // consecutive failures
 	retryMs      int64 // time of the next attempt after a failure
 	nextReportMs int64 // when to report the directory to the controllers again
-	catchUp      backgroundcore.CatchUp
+	// leastLag is the smallest number of offsets by which the future log has been behind, or 0 before the first chunk.
+	leastLag kafka.Offset
 }
 
 // notAligned is Move.alignedAt after a restart. A crash may have cost either log some of its records.
@@ -142,12 +143,22 @@ func (b *Rebuilder) RunMoves(ctx context.Context) {
 	}
 }
 
-// charge reports n copied bytes to the scheduler of background work, and waits if the scheduler requires that.
+// charge reports n copied bytes to the scheduler of background work. The move pauses only while it gains on the log, because the scheduler does not see
+// the growth of a log that this broker follows.
 func (b *Rebuilder) charge(ctx context.Context, m *Move, n int) {
 	future, err := m.Log()
-	if l := m.r.p.Log(); err == nil && l != nil && m.catchUp.Advance(future.LogEnd(), l.LogEnd()) {
+	if l := m.r.p.Log(); err == nil && l != nil && m.gains(l.LogEnd()-future.LogEnd()) {
 		_ = b.scheduler.Wait(ctx, backgroundcore.DirectoryMove, n) // RunMoves checks ctx.
 	}
+}
+
+// gains records the lag after a chunk, and reports whether the move is closer to the end of the log than ever before, without having reached it.
+func (m *Move) gains(lag kafka.Offset) bool {
+	if lag <= 0 || m.leastLag > 0 && lag >= m.leastLag {
+		return false
+	}
+	m.leastLag = lag
+	return true
 }
 
 // Advance performs one step of a move, unless the move is backing off, and returns the number of bytes copied.

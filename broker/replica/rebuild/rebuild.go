@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"kvorum/broker/background"
-	backgroundcore "kvorum/broker/background/core"
 	"kvorum/broker/internal/loop"
 	"kvorum/broker/replica/follower"
 	"kvorum/broker/storage"
@@ -99,9 +98,8 @@ func (b *Rebuilder) SetRate(bytesPerSecond int64) {
 	loop.Wake(b.wake)
 }
 
-// Pace is called after a repair has copied n bytes. It gives the repair priority over other background work, and enforces RateConfig.
+// Pace is called after a repair has copied n bytes. It enforces RateConfig.
 func (b *Rebuilder) Pace(ctx context.Context, n int) {
-	b.scheduler.Charge(backgroundcore.Recovery, n)
 	b.pace(ctx, n, nil)
 }
 

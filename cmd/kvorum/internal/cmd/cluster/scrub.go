@@ -24,7 +24,8 @@ func scrubCommand(flags *connect.BrokerFlags) *cobra.Command {
 		Use: "scrub", Short: "Check all replicas for corruption, and wait for the repairs", Args: cobra.NoArgs,
 		Long: "Read the replicas from disk, verify their checksums, and compare them with each other. The brokers\n" +
 			"repair the corruption that they find. They also do this in the background, by default once a week.\n" +
-			"Each broker reads at most kvorum.scrub.bytes.per.second. Requires ALTER on the cluster.\n\n" +
+			"A requested scrub runs as fast as its share of each broker allows, and at most at\n" +
+			"kvorum.scrub.bytes.per.second if that config is set. Requires ALTER on the cluster.\n\n" +
 			"If the command is interrupted, the scrub continues. --dry-run shows the size of the replicas, the\n" +
 			"progress of a running scrub, and the known corruption.\n\n" +
 			"Exits with status 2 if corruption or a mismatch remains, and with status 1 if a kvorum broker or one\n" +
