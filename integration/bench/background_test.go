@@ -26,6 +26,7 @@ const (
 	batchVariable = "KVORUM_BENCH_BATCH_BYTES"
 	// A round measures the latency for idlePeriod without work, and then for at most workPeriod with work.
 	idlePeriod, workPeriod = 6 * time.Second, 14 * time.Second
+	progressInterval       = 20 * time.Millisecond
 )
 
 // backgroundCluster is the README's cluster with tiered storage in a directory.
@@ -57,7 +58,8 @@ var backgroundKinds = []struct {
 }
 
 // TestBackgroundWork compares the produce latency on the README's cluster during background work with the latency just before the work, at 1,000 records/s
-// with replication factor 3. It also reports the throughput of the work, with and without that load. The temporary directory must be on a disk.
+// with replication factor 3. It also reports the throughput of the work, with and without that load, and how a copy and
+// saturated producers share the cluster. The temporary directory must be on a disk.
 func TestBackgroundWork(t *testing.T) {
 	testtier.Soak(t, "KVORUM_BENCH", "KVORUM_BENCH_QUICK")
 	rounds := 1
@@ -69,7 +71,7 @@ func TestBackgroundWork(t *testing.T) {
 			c := startBackgroundCluster(t)
 			live := dataWorkload{partitions: 6}.open(t, c.securedCluster)
 			var idle, busy []time.Duration
-			var rates []float64
+			var soloRates, shares []float64
 			for range rounds {
 				job := kind.prepare(c, t)
 				syncDisks()
@@ -80,30 +82,33 @@ func TestBackgroundWork(t *testing.T) {
 				time.Sleep(idlePeriod)
 				during, rate := c.run(t, job)
 				load.stop()
-				idle, busy, rates = append(idle, load.latencies(before)...), append(busy, load.latencies(during)...), append(rates, rate)
+				idle = append(idle, load.latencies(before)...)
+				busy = append(busy, load.latencies(during)...)
+				job = kind.prepare(c, t)
+				syncDisks()
+				touchFreeMemory(t, 2*c.bytes)
+				_, soloRate := c.run(t, job)
+				soloRates = append(soloRates, soloRate)
+				shares = append(shares, rate/soloRate)
 			}
-			noteLatency(t, kvorum, "Produce latency before "+kind.row, idle)
-			noteLatency(t, kvorum, "Produce latency during "+kind.row, busy)
+			noteDuration(t, kvorum, "Produce p99 before "+kind.row, quantile(idle, 0.99))
 			ratio := quantile(busy, 0.99).Seconds() / quantile(idle, 0.99).Seconds()
-			note(t, kvorum, "Increase of the p99 during "+kind.row, ratio, fmt.Sprintf("%.2f times", ratio))
-			noteRate(t, kvorum, "Throughput of "+kind.row, dataRecordSize, rates)
-			job := kind.prepare(c, t)
-			syncDisks()
-			touchFreeMemory(t, 2*c.bytes)
-			time.Sleep(2 * time.Second) // The brokers notice that the producer has stopped.
-			_, rate := c.run(t, job)
-			noteRate(t, kvorum, "Throughput of "+kind.row+" without producers", dataRecordSize, []float64{rate})
+			note(t, kvorum, "Produce p99 during "+kind.row, ratio, fmt.Sprintf("%.2f times that", ratio))
+			noteRate(t, kvorum, "Throughput of "+kind.row+" without producers", dataRecordSize, soloRates)
+			notePercent(t, kvorum, "Throughput of "+kind.row+" beside 1,000 records/s", " of that", shares)
 		})
 	}
+	measureSaturatedCopies(t, rounds)
 }
 
-// startBackgroundCluster changes no default except the disk threshold and the intervals at which uploads and retention start.
+// startBackgroundCluster changes no default except the disk threshold, the retention of deleted topics, and the intervals of uploads and retention.
 func startBackgroundCluster(t *testing.T) *backgroundCluster {
 	t.Helper()
 	d, store := cluster.FormatReference(t.Context(), t, cluster.Binary(t), nil), tiering.NewDirectory(t)
 	for _, n := range d.Nodes {
 		n.AddProperties(t, store.Properties(tiering.Prompt))
 		n.AddProperties(t, map[string]string{"kvorum.balancer.disk.threshold.percent": "99"}) // A fairly full disk would suspend the scheduler.
+		n.AddProperties(t, map[string]string{"kvorum.topic.restore.window.ms": "0", "log.segment.delete.delay.ms": "1000"})
 	}
 	d.Start(t.Context())
 	return &backgroundCluster{
@@ -116,32 +121,43 @@ func startBackgroundCluster(t *testing.T) *backgroundCluster {
 // the topic.
 func (c *backgroundCluster) run(t *testing.T, job backgroundJob) (p period, bytesPerSecond float64) {
 	t.Helper()
-	const pollInterval = 50 * time.Millisecond
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer func() {
 		stop()
 		running.Wait()
-		if _, err := c.Admin().DeleteTopic(t.Context(), job.topic); err != nil {
-			t.Error(err)
-		}
+		c.deleteTopic(t, job.topic)
 	}()
 	running.Go(func() { job.start(ctx) })
-	for started := time.Now(); job.progress() == 0; time.Sleep(pollInterval / 10) {
+	awaitProgress(t, job.progress)
+	first := job.progress()
+	for p.from = time.Now(); time.Since(p.from) < workPeriod && job.progress() < c.closedBytes(); {
+		time.Sleep(progressInterval)
+	}
+	p.to = time.Now()
+	bytesPerSecond = float64(job.progress()-first) / p.to.Sub(p.from).Seconds()
+	if job.progress() < c.closedBytes() && bytesPerSecond < 1e6 { // No share is that small, so this figure must not be published.
+		t.Fatalf("the work on %s has stalled or never began: %.0f bytes/s after the first %d bytes", job.topic, bytesPerSecond, first)
+	}
+	return p, bytesPerSecond
+}
+
+func awaitProgress(t *testing.T, progress func() int64) {
+	t.Helper()
+	for started := time.Now(); progress() <= 0; time.Sleep(progressInterval / 4) {
 		if time.Since(started) > time.Minute {
 			t.Fatal("the work has not started within a minute")
 		}
 	}
-	first := job.progress()
-	for p.from = time.Now(); time.Since(p.from) < workPeriod && job.progress() < c.closedBytes(); {
-		time.Sleep(pollInterval)
+}
+
+// deleteTopic also waits for the removal of the topic's files, which would disturb the next measurement.
+func (c *backgroundCluster) deleteTopic(t *testing.T, topic string) {
+	t.Helper()
+	if _, err := c.Admin().DeleteTopic(t.Context(), topic); err != nil {
+		t.Error(err)
 	}
-	p.to = time.Now()
-	bytesPerSecond = float64(job.progress()-first) / p.to.Sub(p.from).Seconds()
-	if job.progress() < c.closedBytes() && bytesPerSecond < 1e6 { // The scheduler's minimum is higher, so this figure must not be published.
-		t.Fatalf("the work on %s has stalled or never began: %.0f bytes/s after the first %d bytes", job.topic, bytesPerSecond, first)
-	}
-	return p, bytesPerSecond
+	awaitIdleNodes(t, c.processes())
 }
 
 // fill creates a partition on the given number of brokers, and writes c.bytes to it. Three segments hold all but the last few records.
