@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// The producers' throughput without a copy is measured for baselinePeriod, which also creates the records to copy. The copy is measured for at most copyPeriod.
+	// The producers run without a copy for baselinePeriod, which also creates the records to copy. The copy is measured for at most copyPeriod.
 	baselinePeriod, copyPeriod = 5 * time.Second, 8 * time.Second
 	saturatedPartitions        = 6
 )
