@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/repair/core"
 	"kvorum/broker/storage"
-	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 )
@@ -26,6 +26,11 @@ type attempt struct {
 	sources []Source
 	// failures holds the sources that have not responded. They are not asked again.
 	failures map[string]error
+	// conditions holds the latest Condition that each source has reported. leads is true if this replica is the leader.
+	conditions map[string]core.Condition
+	leads      bool
+	// history follows the log's transactions from one patch to the next.
+	history *history
 	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
 	skip  core.Range
 	force bool
@@ -57,12 +62,23 @@ type filling struct {
 	offered           int64
 	endsAlike, unlike bool
 	confirmedGaps     int
-	// indexLost is true if the segment's transaction index will be rebuilt after the repair.
+	// indexLost is true if the segment's transaction index will be rebuilt after the repair. indexErr is the failure to read any of the indexes.
 	indexLost bool
+	indexErr  error
+	// undecided is true if a source does not know the outcome of a transaction in the range.
+	undecided bool
+	// needsForce is true if a skip may be rejected unless it is forced.
+	needsForce bool
+	// gapsDoubted is true if the gaps of the sources count as lost records.
+	gapsDoubted bool
 	// incompatible is true if the sources have the range, but only in a version that the log must not use.
 	incompatible bool
-	// aborted lists the log's aborted transactions in the range whose marker the patch has not reached.
-	aborted []storage.AbortedTransaction
+	// ledger has seen the batches of the patch. source is the name of the latest source, and stretch counts how often that name has changed.
+	ledger  *core.Ledger
+	source  string
+	stretch int
+	// witnesses describes the logs whose records have superseded records of the patch.
+	witnesses []deletion.Compaction
 	// transactions is nil unless the attempt may skip records.
 	transactions transactions
 }
@@ -75,11 +91,19 @@ func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) 
 	if err == nil && f.incompatible && a.lossy {
 		f, err = a.excludeIncompatible(ctx, f)
 	}
-	if err != nil || len(f.atRisk) == 0 || f.Identical() {
-		return f, err
+	if err == nil && f.incompatible && a.skip.Contains(core.Range{From: p.From, To: p.To}) {
+		f, err = a.acceptRisk(ctx, f)
 	}
-	// A request confirms one range, and a prefix of another version cannot be committed, so the operator must confirm all parts together.
-	span := f.atRisk[0]
+	if err != nil {
+		return nil, err
+	}
+	if len(f.skipped) > 1 && f.Compacted() { // A request confirms one range, and a prefix of another version cannot be committed.
+		f.skipped = []core.Range{{From: f.skipped[0].From, To: f.skipped[len(f.skipped)-1].To}}
+	}
+	if len(f.atRisk) == 0 || f.Identical() {
+		return f, nil
+	}
+	span := f.atRisk[0] // For the same reason, the operator must confirm all parts together.
 	for _, r := range slices.Concat(f.atRisk, f.skipped, f.lost) {
 		span = core.Range{From: min(span.From, r.From), To: max(span.To, r.To)}
 	}
@@ -97,20 +121,19 @@ func (a *attempt) fill(ctx context.Context, p *storage.Patch) (*filling, error) 
 }
 
 // excludeIncompatible fills a patch again without the incompatible sources that have outranked a lossy one. It returns the first result if that does not help,
-// or if the log can be rebuilt without a loss because such a source is in sync.
+// or if the log can be rebuilt without a loss because such a source is intact and in sync.
 func (a *attempt) excludeIncompatible(ctx context.Context, first *filling) (f *filling, err error) {
 	inSync := false
 	for f = first; f.incompatible; {
 		i := slices.IndexFunc(a.sources, func(s Source) bool {
 			c, used := f.lossless[s.Name]
-			alone := f.Splice
-			alone.Sources = []core.Compaction{c}
-			return used && (!alone.Safe() || f.Outdated(c))
+			return used && f.Mismatches(c)
 		})
 		if i < 0 {
 			return first, nil
 		}
-		a.excluded, inSync = append(a.excluded, a.sources[i].Name), inSync || a.sources[i].InSync
+		a.excluded = append(a.excluded, a.sources[i].Name)
+		inSync = inSync || a.sources[i].InSync && a.conditionOf(a.sources[i]) == core.Sound
 		if f, err = a.fillCompatible(ctx, first.patch); err != nil {
 			return nil, err
 		}
@@ -128,6 +151,74 @@ func (a *attempt) excludeIncompatible(ctx context.Context, first *filling) (f *f
 
 // fillCompatible fills a patch with a version that suits the log's state of compaction.
 func (a *attempt) fillCompatible(ctx context.Context, p *storage.Patch) (*filling, error) {
+	f, err := a.collect(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if usable, err := a.reconcile(ctx, f, false); usable || err != nil {
+		return f, err
+	}
+	f.incompatible = p.Complete()
+	if len(a.sources) > 1 && f.To > f.From {
+		if other, err := a.fillOtherwise(ctx, f); other != nil || err != nil {
+			return other, err
+		}
+	}
+	p.Reset()
+	f.skipped = nil
+	return f, nil
+}
+
+// fillOtherwise returns another usable version that reaches as far as the first, or nil. It tries each source first, because that one may be in the same state
+// of compaction. It then tries each source alone, because the others would fill its gaps with records that it knows to be superseded.
+func (a *attempt) fillOtherwise(ctx context.Context, first *filling) (*filling, error) {
+	excluded, n := a.excluded, len(a.sources)
+	defer func() { a.excluded = excluded }()
+	for i := 1; i < 2*n; i++ {
+		sources, alone := slices.Concat(a.sources[i%n:], a.sources[:i%n]), i >= n
+		if a.excluded = slices.Clone(excluded); alone {
+			for _, s := range sources[1:] {
+				a.excluded = append(a.excluded, s.Name)
+			}
+		}
+		f, err := a.pass(ctx, first.patch, sources, true)
+		if err != nil {
+			return nil, err
+		}
+		if f.To < first.To || alone && len(f.lost)+len(f.skipped)+len(f.atRisk) > 0 {
+			continue
+		}
+		if usable, err := a.reconcile(ctx, f, false); usable || err != nil {
+			return f, err
+		}
+	}
+	return nil, nil
+}
+
+// acceptRisk fills a patch that has no usable version at an operator's request, with all that the sources have. It returns the first result if the log can be
+// rebuilt instead, or if the request lacks a force that it needs.
+func (a *attempt) acceptRisk(ctx context.Context, first *filling) (*filling, error) {
+	a.excluded = nil
+	p := first.patch
+	f, err := a.collect(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	fallback := a.fallback()
+	if len(f.skipped) > 0 { // No copy of another log could avoid this skip.
+		fallback = core.Escalate
+	}
+	if !p.Complete() || fallback == core.Rebuild || !a.force && (fallback == core.Wait || f.undecided || f.indexLost) {
+		p.Reset()
+		return first, nil
+	}
+	f.skipped = []core.Range{{From: p.From, To: p.To}}
+	_, err = a.reconcile(ctx, f, true)
+	return f, err
+}
+
+// collect fills a patch from all sources in their order of preference.
+func (a *attempt) collect(ctx context.Context, p *storage.Patch) (*filling, error) {
 	f, err := a.pass(ctx, p, a.sources, true)
 	if err == nil && len(f.lost) > 0 && !f.blocked.Silent && !f.blocked.Conflict {
 		filled := f.offered > 0 && f.offered == p.Bytes && !f.unlike
@@ -138,45 +229,36 @@ func (a *attempt) fillCompatible(ctx context.Context, p *storage.Patch) (*fillin
 	if err == nil && (f.MayLackRecords() || f.Gaps && !p.Complete() && !f.Compacted()) {
 		f, err = a.pass(ctx, p, a.sources, false)
 	}
-	if err != nil || f.Safe() {
-		return f, err
-	}
-	f.incompatible = p.Complete()
-	for i := 1; i < len(a.sources) && f.To > f.From; i++ { // Another replica may be in the same state of compaction.
-		other, err := a.pass(ctx, p, slices.Concat(a.sources[i:], a.sources[:i]), true)
-		if err != nil || other.To >= f.To && other.Safe() {
-			return other, err
-		}
-	}
-	p.Reset()
-	f.skipped = nil
-	return f, nil
+	return f, err
 }
 
 // pass fills a patch from the start, and continues after the first missing batch only to find the others.
 func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, gaps bool) (*filling, error) {
 	p.Reset()
-	f := &filling{patch: p, lossless: map[string]core.Compaction{}, Splice: core.Splice{
+	f := &filling{patch: p, gapsDoubted: !gaps, lossless: map[string]core.Compaction{}, Splice: core.Splice{
 		Range: core.Range{From: p.From, To: p.To}, CorruptBytes: p.Bytes, Compacts: a.log.Config().Compact, Own: a.own,
 		EverCleaned: a.log.Deletions().Note().Purge.ID != 0,
 	}}
 	aborted, lost, err := a.log.RecordedAborts(p.From, p.To)
-	f.aborted, f.indexLost, f.AbortsUnknown = aborted, lost, err != nil
+	f.indexLost, f.indexErr = lost, err
+	at := max(p.From, a.log.LogStart())
+	f.ledger = newLedger(at, aborted)
 	if a.skip.From < p.To && p.From < a.skip.To {
-		before, err := p.ProducersBefore()
-		if err != nil {
+		if f.transactions, err = a.transactionsBefore(ctx, p); err != nil {
 			return nil, err
 		}
-		f.transactions = transactionsOf(before)
 	}
-	at := max(p.From, a.log.LogStart())
 	for at < p.To && len(f.lost) < maxLostRanges {
 		offers, replies := a.ask(ctx, p, sources, at)
 		c, err := core.Choose(offers, core.Range{From: at, To: p.To}, gaps), ctx.Err()
 		switch {
 		case err != nil:
 		case c.Source >= 0:
-			f.Doubtful = f.Doubtful || c.Doubtful && at >= replies[c.Source].Compaction.Cleaned
+			f.Doubtful = f.Doubtful || c.Doubtful && !offers[c.Source].Compacted
+			if name := sources[c.Source].Name; name != f.source {
+				f.source = name
+				f.stretch++
+			}
 			from := at
 			at, err = f.take(replies[c.Source], offers[c.Source], at, c.Until, gaps)
 			if !offers[c.Source].Lossy {
@@ -195,15 +277,8 @@ func (a *attempt) pass(ctx context.Context, p *storage.Patch, sources []Source, 
 		f.To, f.CorruptBytes, f.Partial = p.Next, 0, true
 	}
 	p.Next = f.To
-	f.AbortsDiffer = f.AbortsDiffer || slices.ContainsFunc(f.aborted, func(t storage.AbortedTransaction) bool {
-		return t.Last < f.To && t.Last >= a.log.LogStart()
-	})
-	if f.Purged() == 0 {
-		return f, nil
-	}
-	before, err := p.ProducersBefore()
-	f.InTransaction = slices.ContainsFunc(before, func(e producer.Entry) bool { return e.TransactionFirst != kafka.NoOffset })
-	return f, err
+	f.ledger.Reach(f.To)
+	return f, nil
 }
 
 // ask reads an offset from the sources until a lossless one has its batch.
@@ -215,9 +290,8 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 	for _, s := range sources {
 		var reply Reply
 		if a.failures[s.Name] == nil && !slices.Contains(a.excluded, s.Name) {
-			reply, a.failures[s.Name] = read(ctx, s, p, at, int(size))
+			reply, a.failures[s.Name] = a.readForPatch(ctx, s, p, at, int(size))
 		}
-		a.fetched += int64(len(reply.Records))
 		o := offerOf(reply, p, at)
 		o.InSync, o.Lossy = s.InSync, o.Answer == core.Intact && p.Loses(reply.Compaction.Basis)
 		o.Compacted = at < max(reply.Compaction.Cleaned, reply.Compaction.Basis.End)
@@ -229,12 +303,22 @@ func (a *attempt) ask(ctx context.Context, p *storage.Patch, sources []Source, a
 	return offers, replies
 }
 
-// read returns a source's reply, or an error if the reply proves nothing.
+// read sends a range read to a source, and records its condition.
+func (a *attempt) read(ctx context.Context, s Source, at kafka.Offset, size int) (Reply, error) {
+	reply, err := s.Read(ctx, at, size)
+	if err == nil {
+		a.conditions[s.Name] = reply.Condition
+		a.fetched += int64(len(reply.Records))
+	}
+	return reply, err
+}
+
+// readForPatch returns a source's reply, or an error if the reply proves nothing.
 //
 // An uncommitted batch may belong to another history, so it counts only if it is provably the damaged one. Without such batches, a follower could wait
 // forever: its truncation needs the repair, and the high watermark needs that follower.
-func read(ctx context.Context, s Source, p *storage.Patch, at kafka.Offset, size int) (Reply, error) {
-	reply, err := s.Read(ctx, at, size)
+func (a *attempt) readForPatch(ctx context.Context, s Source, p *storage.Patch, at kafka.Offset, size int) (Reply, error) {
+	reply, err := a.read(ctx, s, at, size)
 	if err != nil {
 		return Reply{}, err
 	}
@@ -273,7 +357,7 @@ func (f *filling) take(reply Reply, o core.Offer, at, until kafka.Offset, gaps b
 	if !slices.Contains(f.Sources, reply.Compaction) {
 		f.Sources = append(f.Sources, reply.Compaction)
 	}
-	f.Gaps, f.AbortsUnknown = f.Gaps || o.Next > at, f.AbortsUnknown || reply.AbortsUnknown
+	f.Gaps = f.Gaps || o.Next > at
 	at = min(o.Next, until)
 	for v, err := range batch.All(reply.Records) {
 		if err != nil || v.BaseOffset() >= until || f.patch.Check(v, at) != nil || v.BaseOffset() > at && !gaps {
@@ -283,13 +367,14 @@ func (f *filling) take(reply Reply, o core.Offer, at, until kafka.Offset, gaps b
 			f.confirmedGaps++
 			break
 		}
-		likeness := f.patch.Compare(v, f.offered)
+		likeness, outcome := f.patch.Compare(v, f.offered), reply.outcomeOf(v)
+		f.undecided = f.undecided || outcome == core.Undecided
 		if f.endsAlike, f.unlike = likeness >= storage.SimilarBatch, f.unlike || likeness == storage.OtherBatch; len(f.lost) == 0 {
 			if f.Aligned, f.Differs = f.endsAlike, f.unlike; likeness != storage.SameBatch {
 				_, hasHorizon := v.DeleteHorizon()
 				f.Unconfirmed, f.Regrown = true, f.Regrown || hasHorizon || v.Codec() != batch.None
 			}
-			if err := f.add(v, reply.Aborted); err != nil {
+			if err := f.add(v, outcome, f.stretch); err != nil {
 				return at, err
 			}
 		}
@@ -302,21 +387,12 @@ func (f *filling) take(reply Reply, o core.Offer, at, until kafka.Offset, gaps b
 	return at, nil
 }
 
-// add appends a batch to the patch. aborted lists the aborted transactions of its source.
-func (f *filling) add(v batch.View, aborted []storage.AbortedTransaction) error {
-	covers := func(t storage.AbortedTransaction) bool {
-		return t.Producer == v.ProducerID() && t.First <= v.BaseOffset() && v.BaseOffset() <= t.Last
-	}
-	switch f.transactions.observe(v); {
-	case !v.Transactional():
-	case !v.Control():
-		f.Transactional = true
-		if i := slices.IndexFunc(aborted, covers); i >= 0 && !f.AbortsUnknown && (!f.indexLost || aborted[i].Last >= f.patch.To) {
-			f.AbortsDiffer = f.AbortsDiffer || !slices.ContainsFunc(f.aborted, covers)
-		}
-	case v.Count() > 0:
-		f.aborted = slices.DeleteFunc(f.aborted, covers)
-	}
+// add appends a batch to the patch.
+func (f *filling) add(v batch.View, outcome core.Outcome, stretch int) error {
+	f.transactions.observe(v)
+	f.ledger.Observe(core.Batch{
+		Range: core.Range{From: v.BaseOffset(), To: v.EndOffset()}, Kind: kindOf(v), Producer: v.ProducerID(), Outcome: outcome, Stretch: stretch,
+	})
 	return f.patch.Append(v)
 }
 

@@ -21,6 +21,7 @@ import (
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
+	"kvorum/protocol/errcode"
 )
 
 const testNow = 1_700_000_000_000
@@ -50,6 +51,7 @@ type replica struct {
 	log      *storage.Log
 	peers    *partition
 	down     bool
+	follows  bool
 	untagged bool // responds like Apache Kafka or an earlier release
 	setAside int64
 }
@@ -88,8 +90,14 @@ func (r *replica) start() {
 
 func (r *replica) stop() { must(r.t, r.cfg.Dirs.Close(1)) }
 
-func (r *replica) Logs() []*storage.Log                                 { return []*storage.Log{r.log} }
-func (r *replica) LeaderLog(kafka.TopicPartition) (*storage.Log, error) { return r.log, nil }
+func (r *replica) Logs() []*storage.Log { return []*storage.Log{r.log} }
+
+func (r *replica) LeaderLog(kafka.TopicPartition) (*storage.Log, error) {
+	if r.follows {
+		return nil, errcode.NotLeaderOrFollower.Err()
+	}
+	return r.log, nil
+}
 
 func (r *replica) SetAside(t storage.Tail) error {
 	a, err := setaside.NewStore(r.options.FS).Add(t, true, testNow)

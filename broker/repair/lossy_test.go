@@ -177,7 +177,8 @@ func TestRepairDoesNotCombineAValueWithItsPurgedTombstone(t *testing.T) {
 		r := p[0]
 		r.compact(0)
 		r.corruptAndScrub(0, 2, 3)
-		a := &attempt{log: r.log, own: core.Compaction{Known: true, Cleaned: 6}, failures: map[string]error{}, skip: core.Range{To: 6}, force: lossy}
+		a := r.newAttempt(r.log, core.Range{To: 6}, lossy)
+		a.own = core.Compaction{Known: true, Cleaned: 6}
 		a.sources = []Source{{Name: "uncompacted", Read: p[2].serve}, {Name: "purged", Read: p[1].serve}}
 		segment, err := r.log.Corruptions().BeginRepair(t.Context(), 0, testNow)
 		must(t, err)

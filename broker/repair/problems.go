@@ -65,15 +65,26 @@ func (d Damage) problem(self kafka.BrokerID) problem.Problem {
 		Impact:  "while this replica is the leader, consumers and new replicas wait at the corrupt records",
 		Remedy:  "wait for the repair",
 	}
-	switch d.State {
-	case Waiting:
-		p.Remedy = "start all replicas, and make sure that the broker has disk space for a copy of one segment"
-	case Rebuilding:
+	skip := fmt.Sprintf("kvorum partitions skip-corrupt %s", d.Partition)
+	switch {
+	case d.State == Waiting && len(d.Lost) == 0:
+		p.Remedy = "make sure that the broker has disk space for a copy of one segment"
+	case d.State == Waiting && d.leads:
+		p.Remedy = "start all replicas; if this persists, give up the records with `" + skip + " --force`"
+	case d.State == Waiting:
+		p.Remedy = "start all replicas, and resolve any corruption that the leader reports"
+	case d.State == Rebuilding:
 		p.Remedy = "wait; if this persists, make sure that another broker is the leader, and that this one has disk space for a second copy of the partition"
-	case Unrecoverable:
+	case d.State == Unrecoverable:
+		if d.needsForce {
+			skip += " --force"
+		}
 		p.Kind, p.Summary = problem.RecordsUnrecoverable, fmt.Sprintf("partition %s is corrupt: %s", d.Partition, d.explain())
 		p.Impact = "consumers and new replicas cannot read past these offsets"
-		p.Remedy = fmt.Sprintf("give up the records with `kvorum partitions skip-corrupt %s`", d.Partition)
+		p.Remedy = "give up the records with `" + skip + "`"
+		if d.incompatible {
+			p.Remedy = "accept such a copy with `" + skip + "`"
+		}
 	}
 	return p
 }

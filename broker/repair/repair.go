@@ -151,7 +151,7 @@ func (r *Repairer) try(ctx context.Context, l *storage.Log, base kafka.Offset, s
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	a := &attempt{log: l, failures: map[string]error{}, skip: skip, force: o.Force, nowMs: r.cfg.Clock.Now().UnixMilli()}
+	a := r.newAttempt(l, skip, o.Force)
 	fillings, committed, err := r.repair(ctx, a, base, o.DryRun)
 	for _, f := range fillings {
 		skipped = append(skipped, f.skipped...)
@@ -162,6 +162,14 @@ func (r *Repairer) try(ctx context.Context, l *storage.Log, base kafka.Offset, s
 		}
 	}
 	return skipped, err
+}
+
+func (r *Repairer) newAttempt(l *storage.Log, skip core.Range, force bool) *attempt {
+	_, err := r.cfg.Replicas.LeaderLog(l.Partition())
+	return &attempt{
+		log: l, leads: err == nil, skip: skip, force: force, nowMs: r.cfg.Clock.Now().UnixMilli(),
+		failures: map[string]error{}, conditions: map[string]core.Condition{},
+	}
 }
 
 // repair fills the patches of a segment, and commits them if they repair anything.
@@ -188,6 +196,7 @@ func (r *Repairer) repair(ctx context.Context, a *attempt, base kafka.Offset, dr
 			if f, err = a.fill(ctx, p); err != nil {
 				return nil, false, err
 			}
+			f.needsForce = !p.Complete() && a.needsForce(f)
 		}
 		if fillings = append(fillings, f); f.changesVersion() {
 			a.own.Purged = max(a.own.Purged, f.Purged())
@@ -224,6 +233,7 @@ func (r *Repairer) commit(ctx context.Context, a *attempt, segment *storage.Segm
 			for _, source := range f.Sources {
 				f.patch.Sources = append(f.patch.Sources, source.Basis)
 			}
+			f.patch.Sources = append(f.patch.Sources, f.witnesses...)
 		}
 		if f.changesVersion() {
 			// A restored record must be compacted again before the tombstone that deletes it expires.

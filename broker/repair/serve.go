@@ -13,7 +13,25 @@ const maxReadBytes = 1 << 20
 const maxInspectedBytes = 10 << 20
 
 // Serve answers another replica's range read from a local log. The log must not be truncated concurrently.
-func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply Reply, err error) {
+func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (Reply, error) {
+	reply, err := r.readRange(l, from, maxBytes)
+	reply.Condition = r.conditionOf(l) // The read may have found corruption.
+	return reply, err
+}
+
+// conditionOf returns what another replica can expect from a local log.
+func (r *Repairer) conditionOf(l *storage.Log) core.Condition {
+	c := core.Sound
+	for _, d := range r.damagesOf(l) {
+		if d.State == Repairing || d.State == Waiting && len(d.Lost) == 0 {
+			return core.Recovering
+		}
+		c = core.Stuck
+	}
+	return c
+}
+
+func (r *Repairer) readRange(l *storage.Log, from kafka.Offset, maxBytes int) (reply Reply, err error) {
 	switch {
 	case from >= l.LogEnd():
 		return Reply{Answer: core.Ends}, nil
@@ -44,14 +62,13 @@ func (r *Repairer) Serve(l *storage.Log, from kafka.Offset, maxBytes int) (reply
 	if from >= end {
 		return Reply{Answer: core.Unknown}, nil
 	}
-	reply = Reply{Answer: answer, Next: end, Compaction: r.compactionOf(l)}
+	reply = Reply{Answer: answer, Next: end, Compaction: r.compactionOf(l), LastStable: l.LastStable()}
 	s, aborted, err := l.ReadCommitted(from, min(maxBytes, maxReadBytes), end, true)
 	if reply.Aborted = aborted; err != nil { // The transaction index may be waiting for a repair of this log.
-		var lost bool
 		end = min(end, from+maxReadBytes) // This limits the number of transactions.
 		reply.Next = end
-		reply.Aborted, lost, err = l.RecordedAborts(from, end)
-		reply.AbortsUnknown = err != nil || lost
+		reply.Aborted, _, _ = l.RecordedAborts(from, end)
+		reply.AbortsUnknown = true // Any later segment can have the missing entry.
 		s, err = l.Read(from, min(maxBytes, maxReadBytes), end, true)
 	}
 	if err != nil {

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,7 +23,9 @@ type SkipOptions struct {
 }
 
 // Skip replaces the corrupt offsets in [from, to) of which no intact copy exists with empty batches, and returns those offsets. It sets the corrupt bytes
-// aside first. This broker must be the leader, and the other replicas then repair themselves from it. The errors are protocol errors.
+// aside first. If a compacted range has copies, but each may revive a deleted key, Skip uses such a copy and returns the whole range.
+//
+// This broker must be the leader, and the other replicas then repair themselves from it. The errors are protocol errors.
 func (r *Repairer) Skip(ctx context.Context, tp kafka.TopicPartition, from, to kafka.Offset, o SkipOptions) (skipped []core.Range, err error) {
 	l, err := r.cfg.Replicas.LeaderLog(tp)
 	if err != nil {
@@ -47,35 +48,16 @@ func (r *Repairer) Skip(ctx context.Context, tp kafka.TopicPartition, from, to k
 	}
 	why := "the leader knows of no corruption there; run `kvorum cluster scrub`"
 	if d, found := r.Find(l, func(d Damage) bool { return wanted(d.Corruption) }); found {
-		if why = d.explain(); d.State == Waiting && len(d.Lost) > 0 {
+		switch why = d.explain(); {
+		case d.State == Waiting && len(d.Lost) > 0:
 			why += "; start all replicas, or give up their copies with --force"
+		case d.needsForce && !o.Force:
+			why += "; the outcome of a transaction is unknown, so use --force"
 		}
+	} else if !o.DryRun {
+		return nil, nil // The skip of an earlier range can lead to the repair of this one.
 	}
 	return nil, errcode.New(errcode.InvalidRequest, "cannot skip corrupt records of %s: %s", tp, why)
-}
-
-// transactions is the state of the producers at the end of a patch.
-type transactions map[kafka.ProducerID]producer.Entry
-
-func transactionsOf(entries []producer.Entry) transactions {
-	t := transactions{}
-	for _, e := range entries {
-		t[e.ID] = e
-	}
-	return t
-}
-
-func (t transactions) observe(v batch.View) {
-	if t == nil || !v.Transactional() {
-		return
-	}
-	e, known := t[v.ProducerID()]
-	if e.Epoch = v.ProducerEpoch(); v.Control() {
-		e.TransactionFirst = kafka.NoOffset
-	} else if !known || e.TransactionFirst == kafka.NoOffset {
-		e.TransactionFirst = v.BaseOffset()
-	}
-	t[v.ProducerID()] = e
 }
 
 // skip appends batches without records for a range. It recreates the transaction markers of the range, because consumers and new replicas would otherwise
@@ -98,7 +80,7 @@ func (f *filling) skip(ctx context.Context, l *storage.Log, r core.Range, force 
 			next, _ := slices.BinarySearch(boundaries, at+1)
 			v = batch.AppendEmpty(nil, at, boundaries[next], l.Epochs().At(at))
 		}
-		if err := f.add(v, nil); err != nil {
+		if err := f.add(v, core.Committed, core.Recreated); err != nil {
 			return err
 		}
 	}
@@ -147,7 +129,7 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 			at++
 		}
 		if at >= r.To {
-			return nil, errors.New("the range has fewer offsets than transactions whose marker is missing; skip the later ranges first")
+			break // The range cannot have had more markers, so the others are in another corrupt range.
 		}
 		add(at, id, !indexLost)
 	}
@@ -155,25 +137,13 @@ func (t transactions) markersIn(ctx context.Context, l *storage.Log, r core.Rang
 }
 
 // nextMarker returns the offset of a producer's first intact marker from an offset on, or the log end offset.
-func nextMarker(ctx context.Context, l *storage.Log, id kafka.ProducerID, at kafka.Offset) (_ kafka.Offset, found bool, _ error) {
-	for end := l.LogEnd(); at < end && ctx.Err() == nil; {
-		if c, corrupt := l.Corruptions().At(at); corrupt {
-			at = c.To
-			continue
+func nextMarker(ctx context.Context, l *storage.Log, id kafka.ProducerID, from kafka.Offset) (at kafka.Offset, found bool, err error) {
+	at = l.LogEnd()
+	err = walk(ctx, l, core.Range{From: from, To: at}, func(storage.Corruption) error { return nil }, func(v batch.View) bool {
+		if found = v.ProducerID() == id && ends(kindOf(v)); found {
+			at = v.BaseOffset()
 		}
-		s, err := l.Read(at, maxReadBytes, end, true)
-		if err != nil {
-			return 0, false, err
-		}
-		batches, err := s.Batches(end)
-		if s.Release(); err != nil || len(batches) == 0 {
-			return end, false, err
-		}
-		for _, b := range batches {
-			if at = b.Last + 1; b.Control && b.Producer == id {
-				return b.Base, true, nil
-			}
-		}
-	}
-	return at, false, ctx.Err()
+		return !found
+	})
+	return at, found, err
 }

@@ -3,6 +3,7 @@ package repair
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +13,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol"
+	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/fetch"
 	"kvorum/protocol/owntag"
@@ -35,10 +37,32 @@ type Reply struct {
 	Next       kafka.Offset
 	Records    []byte
 	Compaction core.Compaction
-	// Aborted lists the aborted transactions among the records, unless AbortsUnknown is true. LastStable is not set.
+	// Aborted lists the aborted transactions among the records, without their LastStable. It may be incomplete if AbortsUnknown is true.
 	Aborted       []storage.AbortedTransaction
 	AbortsUnknown bool
+	// LastStable is an offset below which the source knows the outcome of every transaction.
+	LastStable kafka.Offset
+	Condition  core.Condition
 }
+
+// outcomeOf returns what the source knows about the transaction of a batch.
+func (r *Reply) outcomeOf(v batch.View) core.Outcome {
+	switch {
+	case !v.Transactional() || v.Control():
+		return core.Committed
+	case slices.ContainsFunc(r.Aborted, func(t storage.AbortedTransaction) bool {
+		return t.Producer == v.ProducerID() && t.First <= v.BaseOffset() && v.BaseOffset() <= t.Last
+	}):
+		return core.Aborted
+	case r.AbortsUnknown || v.BaseOffset() >= r.LastStable:
+		return core.Undecided
+	}
+	return core.Committed
+}
+
+// statusEntry is the producer ID of an entry in the encoded list of aborted transactions that holds LastStable and Condition instead. No transaction has
+// that ID, so release 0.10.0 ignores the entry.
+const statusEntry = -1
 
 // NewRangeRead returns the request for a range read. The receiver first verifies the range, even if it is not committed.
 func NewRangeRead(topic kafka.TopicID, tp kafka.TopicPartition, from kafka.Offset, maxBytes int) *kmsg.FetchRequest {
@@ -65,6 +89,7 @@ func (r Reply) Encode(p *kmsg.FetchResponseTopicPartition) {
 	fields := []int64{int64(r.Answer), int64(r.Next), int64(r.Compaction.Cleaned), int64(r.Compaction.Purged)}
 	basis := r.Compaction.Basis
 	fields = append(fields, int64(basis.End), int64(basis.Epoch), int64(basis.LossEnd), int64(basis.LossID))
+	fields = append(fields, statusEntry, int64(r.LastStable), int64(r.Condition))
 	for _, a := range r.Aborted {
 		fields = append(fields, int64(a.Producer), int64(a.First), int64(a.Last))
 	}
@@ -92,9 +117,13 @@ func ReplyIn(p *kmsg.FetchResponseTopicPartition, from kafka.Offset) (Reply, err
 	r.Compaction = core.Compaction{Known: true, Cleaned: offset(), Purged: offset()}
 	r.Compaction.Basis = deletion.Compaction{End: offset(), Epoch: kafka.LeaderEpoch(in.Varlong()), LossEnd: offset(), LossID: uint32(in.Varlong())}
 	for in.Ok() && len(in.Src) > 0 {
-		r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: kafka.ProducerID(in.Varlong()), First: offset(), Last: offset()})
+		if id := kafka.ProducerID(in.Varlong()); id == statusEntry {
+			r.LastStable, r.Condition = offset(), core.Condition(in.Varlong())
+		} else {
+			r.Aborted = append(r.Aborted, storage.AbortedTransaction{Producer: id, First: offset(), Last: offset()})
+		}
 	}
-	if !in.Ok() || r.Answer > core.Uncommitted {
+	if !in.Ok() || r.Answer > core.Uncommitted || r.Condition > core.Stuck {
 		return Reply{}, errors.New("malformed response to a range read")
 	}
 	return r, nil

@@ -18,11 +18,11 @@ type State string
 const (
 	// Repairing means that the attempts are not conclusive yet.
 	Repairing State = "repairing"
-	// Waiting means that a source has not responded, or that this broker cannot write the repaired segment.
+	// Waiting means that a source has not responded or must be repaired first, or that this broker cannot write the repaired segment.
 	Waiting State = "waiting"
-	// Rebuilding means that the replica must be replaced with a copy of the leader's log.
+	// Rebuilding means that the replica must be replaced with a copy of another replica's log.
 	Rebuilding State = "rebuilding"
-	// Unrecoverable means that all sources have responded, and that none has some of the offsets.
+	// Unrecoverable means that all sources have responded, and that none has a usable copy of some of the offsets.
 	Unrecoverable State = "unrecoverable"
 )
 
@@ -35,7 +35,10 @@ type Verdict struct {
 	// Unreplicated is true if the range is not committed, and an in-sync replica waits to fetch it.
 	Unreplicated bool
 
-	lostInSync bool // all in-sync replicas have responded, and none has the first offset
+	lostInSync   bool // all in-sync replicas have responded, and none has the first offset
+	incompatible bool // the lost offsets have copies, but none is usable
+	leads        bool // this replica is the one that can skip
+	needsForce   bool // a skip may have to guess the outcome of a transaction
 }
 
 // Damage is a corrupt range that has not been repaired.
@@ -111,6 +114,8 @@ func (r *Repairer) Find(l *storage.Log, matches func(Damage) bool) (Damage, bool
 // explain describes why the range has not been repaired.
 func (v Verdict) explain() string {
 	switch {
+	case v.State == Unrecoverable && v.incompatible:
+		return "every replica is corrupt, and the copies of offsets " + describe(v.Lost) + " may revive deleted keys"
 	case v.State == Unrecoverable:
 		return "no intact copy of offsets " + describe(v.Lost) + " exists"
 	case v.State == Waiting && len(v.Lost) > 0:
@@ -132,30 +137,82 @@ func describe(ranges []core.Range) string {
 	return strings.Join(texts, ", ")
 }
 
+// conditionOf returns what the attempt has learned about a source.
+func (a *attempt) conditionOf(s Source) core.Condition {
+	if c, known := a.conditions[s.Name]; known && a.failures[s.Name] == nil {
+		return c
+	}
+	return core.Unreachable
+}
+
+// fallback returns what ends the repair of a range that has no usable version.
+func (a *attempt) fallback() core.Fallback {
+	var peers []core.Peer
+	for _, s := range a.sources {
+		peers = append(peers, core.Peer{InSync: s.InSync, Condition: a.conditionOf(s)})
+	}
+	return core.ChooseFallback(a.leads, peers)
+}
+
+// needsForce reports whether a skip of a patch may be rejected unless it is forced, although all sources respond.
+func (a *attempt) needsForce(f *filling) bool {
+	if a.log.Partition().Topic == kafka.TransactionsTopic || f.indexLost || f.undecided && f.Compacted() || a.log.Producers().Check() != nil {
+		return true
+	}
+	_, err := a.log.AbortedTransactions(f.patch.Next, a.log.LogEnd())
+	return err != nil
+}
+
 // verdict returns the verdict for a patch that is not complete. previous is the verdict of the last attempt.
 func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
-	if f.incompatible || f.blocked.Conflict {
+	fallback := a.fallback()
+	switch {
+	case f.blocked.Conflict && !a.leads, (f.incompatible || f.blocked.Conflict) && fallback == core.Rebuild:
+		return Verdict{State: Rebuilding}
+	case f.gapsDoubted && !f.blocked.Silent && !a.leads && fallback == core.Rebuild: // The leader may have nothing that an operator could skip.
 		return Verdict{State: Rebuilding}
 	}
-	v := Verdict{
-		State: Unrecoverable, Lost: f.lost, lostInSync: !f.blocked.SilentInSync && f.To == f.patch.Next,
-		Unreplicated: f.blocked.Unreplicated && f.lost[0].From >= a.log.HighWatermark(),
+	v := Verdict{State: Unrecoverable, Lost: f.lost, leads: a.leads, needsForce: f.needsForce, incompatible: f.incompatible}
+	if f.incompatible {
+		v.Lost = []core.Range{{From: f.patch.From, To: f.patch.To}}
+	} else if !f.blocked.Conflict {
+		v.lostInSync = !f.blocked.SilentInSync && f.To == f.patch.Next
+		v.Unreplicated = f.blocked.Unreplicated && f.lost[0].From >= a.log.HighWatermark()
 	}
-	var reasons []string
-	for _, s := range a.sources {
-		if err := a.failures[s.Name]; err != nil {
-			reasons = append(reasons, fmt.Sprintf("%s: %v", s.Name, err))
-		}
-	}
-	if v.Unreplicated {
-		reasons = append(reasons, "they are not committed, so another leader can replace them")
-	}
-	if f.blocked.Silent || v.Unreplicated {
-		v.State, v.Reason = Waiting, strings.Join(append(reasons, f.reasons...), "; ")
-	} else if len(a.sources) > 0 && !slices.Equal(v.Lost, previous.Lost) {
+	switch {
+	case f.blocked.Silent || f.blocked.Conflict || v.Unreplicated || f.incompatible && fallback == core.Wait:
+		v.State, v.Reason = Waiting, a.whyWaiting(f, v.Unreplicated)
+	case len(a.sources) > 0 && !slices.Equal(v.Lost, previous.Lost):
 		v.State = Repairing // The sources may just have found their own corruption, and a repair can uncover intact batches behind it.
+	case f.incompatible && previous.State == Waiting:
+		v.State = Repairing // Whatever has ended the wait may also help another replica at its next attempt.
 	}
 	return v
+}
+
+// whyWaiting explains the state Waiting.
+func (a *attempt) whyWaiting(f *filling, unreplicated bool) string {
+	var reasons []string
+	if f.incompatible {
+		reasons = append(reasons, "the other copies are in an incompatible state of compaction")
+	} else if f.blocked.Conflict {
+		reasons = append(reasons, "another replica has other records there")
+	}
+	for _, s := range a.sources {
+		switch {
+		case a.failures[s.Name] != nil:
+			reasons = append(reasons, fmt.Sprintf("%s: %v", s.Name, a.failures[s.Name]))
+		case !f.incompatible && !f.blocked.Conflict:
+		case a.conditionOf(s) == core.Sound:
+			reasons = append(reasons, s.Name+" is not in sync")
+		default:
+			reasons = append(reasons, s.Name+" is corrupt too")
+		}
+	}
+	if unreplicated {
+		reasons = append(reasons, "they are not committed, so another leader can replace them")
+	}
+	return strings.Join(append(reasons, f.reasons...), "; ")
 }
 
 // record stores and logs the result of an attempt, and reports whether it was the first one for the segment.

@@ -16,6 +16,9 @@ type Range struct{ From, To kafka.Offset }
 // Contains reports whether r has all offsets of another range.
 func (r Range) Contains(other Range) bool { return r.From <= other.From && other.To <= r.To }
 
+// Empty reports whether r has no offsets.
+func (r Range) Empty() bool { return r.From >= r.To }
+
 // Answer is the kind of response that a source has given for an offset.
 type Answer uint8
 
@@ -117,6 +120,9 @@ type Compaction struct {
 	Basis deletion.Compaction
 }
 
+// Witnesses reports whether the log still has every tombstone from an offset on, or a later record with the same key.
+func (c Compaction) Witnesses(at kafka.Offset) bool { return c.Known && c.Purged <= at }
+
 // Splice describes the batches that would replace a corrupt range, or a prefix of one.
 type Splice struct {
 	Range
@@ -124,11 +130,6 @@ type Splice struct {
 	CorruptBytes, Bytes int64
 	// Gaps is true if the batches do not cover every offset, and Doubtful if a gap that its source has not compacted came from a doubtful Choice.
 	Gaps, Doubtful bool
-	// Transactional is true if any of the batches has records of a transaction. InTransaction is true if one is open at the start of the range.
-	Transactional, InTransaction bool
-	// AbortsDiffer is true if the batches have aborted records that the log's transaction index lacks, or lack a marker that it lists.
-	// AbortsUnknown is true if corruption has made one of the indexes unavailable.
-	AbortsDiffer, AbortsUnknown bool
 	// Differs is true if the corrupt bytes hold another batch where one of the batches would be. Aligned is true if they resemble the last batch there.
 	Differs, Aligned bool
 	// Unconfirmed is true unless the corrupt bytes confirm the checksum of every batch. Regrown is true if compaction may have enlarged an
@@ -136,6 +137,8 @@ type Splice struct {
 	Unconfirmed, Regrown bool
 	// Partial is true if the range is a prefix of the corrupt one.
 	Partial bool
+	// Reconciled is true if the batches are treated as another version of the range, whatever their size.
+	Reconciled bool
 	// EverCleaned is true if the log has ever been compacted. Own.Cleaned is only a lower bound.
 	EverCleaned bool
 	// Compacts is true if the topic's cleanup policy includes compaction.
@@ -170,44 +173,70 @@ func (s Splice) MayLackRecords() bool {
 
 // fits reports whether the batches fill the corrupt bytes exactly. Compaction removes the same records on every replica in the same order, so two versions of
 // a range nearly always differ in size. The exception is a delete horizon, whose longer timestamps can make up for a removed record.
-func (s Splice) fits() bool { return s.Bytes > 0 && s.Bytes == s.CorruptBytes && !s.Differs }
+func (s Splice) fits() bool {
+	return s.Bytes > 0 && s.Bytes == s.CorruptBytes && !s.Differs && !s.Reconciled
+}
 
 // Identical reports whether the batches are the ones that were damaged.
 func (s Splice) Identical() bool { return s.fits() && !s.Unconfirmed }
 
-// Safe reports whether the batches may replace the range. Unless they are identical, a compacted log must be compacted again from the start of the range.
-func (s Splice) Safe() bool {
+// Fitness is what the batches of a Splice need before they replace the range.
+type Fitness uint8
+
+const (
+	// Unusable batches must not be used.
+	Unusable Fitness = iota
+	// Ready batches are the version that the log had, or the only version there is.
+	Ready
+	// Reconcilable batches are in another state of compaction. They need the edits of a Ledger and of Keys.
+	Reconcilable
+	// Risky batches need the same edits, and may still lack a tombstone for a record outside the range. Only an operator may accept that.
+	Risky
+)
+
+// Fitness classifies the batches. Unless they are identical, a compacted log must be compacted again from the start of the range.
+//
+// Among replicas that run kvorum, the one that has purged most never finds a version Risky, because it has applied every tombstone that another has purged.
+// That replica repairs itself first, and the others can be rebuilt from it.
+func (s Splice) Fitness() Fitness {
 	switch {
 	case s.MayLackRecords():
-		return false
+		return Unusable
 	case s.Identical(), !s.Compacted():
-		return true
-	case slices.ContainsFunc(s.Sources, s.Outdated):
-		return false
-	case s.fits():
-		return !slices.ContainsFunc(s.Sources, func(source Compaction) bool { return s.revives(source) || s.Regrown && s.orphans(source) })
+		return Ready
+	case s.fits() && s.Unapplied().Empty() && !(s.Regrown && slices.ContainsFunc(s.Sources, s.orphans)):
+		return Ready
 	case s.Partial && (s.Differs || s.cleaned() && !s.Aligned): // The rest of the corrupt bytes would no longer match the rest of the range.
-		return false
-	case s.AbortsDiffer, s.Transactional && s.Own.Purged > s.From: // The marker may be gone.
-		return false
-	case s.AbortsUnknown && (s.Transactional && (s.EverCleaned || s.cleaned()) || s.Purged() > 0):
-		return false
+		return Unusable
+	case slices.ContainsFunc(s.Sources, func(source Compaction) bool { return !source.Known || s.orphans(source) }):
+		return Risky
 	}
-	return !slices.ContainsFunc(s.Sources, func(source Compaction) bool {
-		return !source.Known || s.revives(source) || s.orphans(source) || source.Purged > s.From && s.InTransaction
-	})
+	return Reconcilable
 }
 
-// Outdated reports whether another source has purged tombstones in the range that a source may not have applied yet.
-func (s Splice) Outdated(source Compaction) bool {
-	return slices.ContainsFunc(s.Sources, func(other Compaction) bool {
-		return other != source && other.Purged > s.From && source.Cleaned < min(s.To, other.Purged)
-	})
+// PurgedAfter returns an offset above every tombstone and marker that the log may lack once it has the batches.
+func (s Splice) PurgedAfter() kafka.Offset {
+	end := s.Own.Purged
+	for _, source := range s.Sources {
+		if source.Purged > s.From {
+			end = max(end, min(s.To, source.Purged))
+		}
+	}
+	return end
 }
 
-// revives reports whether the log has purged tombstones that a source may not have applied yet.
-func (s Splice) revives(source Compaction) bool {
-	return s.Own.Purged > s.From && source.Cleaned < s.Own.Purged
+// Unapplied returns the offsets at which the log may lack a tombstone that a source has not applied to the batches yet.
+func (s Splice) Unapplied() Range {
+	r := Range{From: s.PurgedAfter(), To: s.PurgedAfter()}
+	for _, source := range s.Sources {
+		r.From = min(r.From, max(s.From, source.Cleaned))
+	}
+	return r
+}
+
+// Mismatches reports whether a source's state of compaction can be what keeps the batches from being used.
+func (s Splice) Mismatches(source Compaction) bool {
+	return !source.Known || s.orphans(source) || max(s.From, source.Cleaned) < s.PurgedAfter()
 }
 
 // orphans reports whether a source may have purged tombstones in the range that the log has not applied yet.
