@@ -340,6 +340,26 @@ func TestSkipLosesOnlyWhatNoReplicaHas(t *testing.T) {
 	}
 }
 
+func TestSkipKeepsTheIntactBatchesBetweenOtherCorruptRanges(t *testing.T) {
+	p := newPartition(t, 1, false)
+	p.fill(20)
+	r := p[0]
+	for _, at := range []kafka.Offset{26, 14, 2} {
+		r.edit(r.locate(at), func(b []byte) { clear(b) })
+	}
+	p.heal()
+	_, err := r.Skip(t.Context(), orders, 2, 4, SkipOptions{})
+	must(t, err)
+	for range 2 {
+		p.heal()
+		if got, err := r.Skip(t.Context(), orders, 0, math.MaxInt64, SkipOptions{DryRun: true}); err != nil || describe(got) != "14-15, 26-27" {
+			t.Fatalf("got the lost offsets %s, %v", describe(got), err)
+		}
+		r.stop()
+		r.start()
+	}
+}
+
 func TestSkipRecreatesTransactionMarkers(t *testing.T) {
 	p := newPartition(t, 1, false)
 	outcomes := []bool{true, false, true}

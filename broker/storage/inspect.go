@@ -64,6 +64,8 @@ type examination struct {
 	to    kafka.Offset
 	// missing lists offsets at which a gap is corruption.
 	missing []kafka.Offset
+	// confirmed replaces the offset index as evidence that a header starts a batch, if it is not nil.
+	confirmed func(batchscan.Header) bool
 	// file replaces the segment's file if it is not nil.
 	file vfs.File
 	// each is called for every intact batch from offset from on. It may be nil.
@@ -85,6 +87,9 @@ func (cs *Corruptions) examine(s segmentState, e examination) (found []Corruptio
 	}
 	file := cs.log.gaps.describe(s.segment, e.file, s.bytes, s.end)
 	file.Dense, file.Indexed = false, s.indexed // checkGap records a gap without rejecting the batch after it.
+	if e.confirmed != nil {
+		file.Indexed = e.confirmed
+	}
 	sparseEnd := batchscan.NoEnd
 	if cs.log.LogEnd() > 0 { // Before that, Open has not verified the leader epochs.
 		file.Epochs = &cs.log.epochs

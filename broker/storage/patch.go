@@ -48,6 +48,8 @@ type Patch struct {
 
 	repair *SegmentRepair
 	start  int64 // position in the spool
+	// resumes is the position in the new segment of the intact batch that follows the range.
+	resumes int64
 	// dense is the offset up to which the batches continue From without a gap.
 	dense kafka.Offset
 	// revealed lists the leader epochs that start in the patch, and that the log lacks there.

@@ -63,12 +63,14 @@ func (r *SegmentRepair) explainGaps() error {
 // write writes the new segment file.
 func (r *SegmentRepair) write(ctx context.Context, s *segment) error {
 	var parts []byteRange
-	var position int64
+	var position, written int64
 	for _, p := range r.Patches {
 		parts = append(parts, byteRange{r.old.log, position, p.Position}, byteRange{r.spool, p.start, p.start + p.Size})
+		written += max(p.Position-position, 0) + p.Size
 		if position = p.after().Position; !p.Complete() && !r.old.foreign.Load() {
 			position = min(position, p.Position+p.Size)
 		}
+		p.resumes = written + p.after().Position - position
 	}
 	out, err := s.log.Acquire()
 	if err != nil {
@@ -116,13 +118,22 @@ func readOrZero(file *filecache.File, data []byte, position int64) error {
 // verify indexes the new segment, and fails if anything is corrupt that the patches cover or that was intact.
 func (r *SegmentRepair) verify(ctx context.Context, s *segment) error {
 	e := examination{from: s.base, bytes: wholeSegment}
+	// The batch after a remaining range gets an index entry. Without one, the intact batches between two such ranges could be mistaken for a record's value.
+	resumes := map[batchscan.Cursor]bool{}
 	for _, p := range r.Patches {
 		if !p.Complete() {
 			e.missing = append(e.missing, p.Next)
+			resumes[batchscan.Cursor{Position: p.resumes, Offset: p.To}] = true
 		}
 	}
+	e.confirmed = func(h batchscan.Header) bool { return resumes[batchscan.Cursor{Position: h.Position, Offset: h.Base}] }
 	interval := r.l.Config().IndexIntervalBytes
-	e.each = func(h batchscan.Header, _ batch.View) error { return errors.Join(ctx.Err(), s.indexBatch(h, interval)) }
+	e.each = func(h batchscan.Header, _ batch.View) error {
+		if e.confirmed(h) && h.Position > 0 {
+			s.sinceIndex = interval + 1
+		}
+		return errors.Join(ctx.Err(), s.indexBatch(h, interval))
+	}
 	left, err := r.l.corruptions.examine(segmentState{segment: s, bytes: s.size.Load(), end: r.old.end}, e)
 	if err != nil {
 		return err
