@@ -59,6 +59,29 @@ func TestDecommissionWithBalancer(t *testing.T) {
 	}
 }
 
+// TestOperatorEndsTheWaitOfADecommission uses the default interval, so the hold after the restart lasts five minutes.
+func TestOperatorEndsTheWaitOfADecommission(t *testing.T) {
+	t.Parallel()
+	cluster, sh := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Replicas: 2})), newShell(t)
+	sh.done(t, "profile", "create", "test", "--brokers", cluster.Bootstrap)
+	cluster.Stop(2)
+	if err := cluster.Start(t.Context(), 2); err != nil {
+		t.Fatal(err)
+	}
+	sh.awaitOutput(t, "cluster health", "healthy: 2 partitions")
+	const returned, command = "broker 2 has just returned", "`kvorum cluster balancer resume --now`"
+	want(t, sh.kvorum(t, "cluster", "decommission", "3", "--no-wait").stderr, returned, " left); "+command+" ends the wait")
+	sh.awaitOutput(t, "cluster balancer status", "waiting: "+returned, " left)", command)
+	sh.awaitOutput(t, "cluster health", returned, command)
+	want(t, sh.done(t, "cluster", "balancer", "resume"), "balancer: not paused")
+	want(t, sh.done(t, "cluster", "balancer", "resume", "--now", "--dry-run", "-o", "json"), `"ended"`, returned)
+	want(t, sh.done(t, "cluster", "balancer", "resume", "--now"), "balancer: resumed", returned)
+	if status := sh.done(t, "cluster", "balancer", "status"); strings.Contains(status, returned) {
+		t.Fatalf("the hold has not ended:\n%s", status)
+	}
+	want(t, sh.done(t, "cluster", "decommission", "3"), "broker 3 is decommissioned")
+}
+
 func TestHealthAnnouncesHealing(t *testing.T) {
 	t.Parallel()
 	cluster, sh := startBalancerCluster(t, 3, 2)

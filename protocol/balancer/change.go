@@ -8,6 +8,8 @@ const (
 	// Pause keeps the balancer from starting moves, including those of decommissions, until Resume. Moves in progress continue.
 	Pause  Action = "pause"
 	Resume Action = "resume"
+	// ResumeNow is like Resume, and also ends the running waiting periods as if their time had passed. A broker that is down then counts as lost.
+	ResumeNow Action = "resume-now"
 	// StartDecommission drains a broker and then unregisters it. It fails with BROKER_ID_NOT_REGISTERED if the broker is unknown, and with
 	// INVALID_REPLICATION_FACTOR if the other brokers cannot hold its replicas.
 	StartDecommission Action = "start-decommission"
@@ -25,7 +27,7 @@ const MaxReasonBytes = 512
 // Change is the document of an AlterBalancer request.
 type Change struct {
 	Action Action `json:"action"`
-	// Broker is required for every action except Pause and Resume.
+	// Broker is required for every action except Pause, Resume and ResumeNow.
 	Broker *int32 `json:"broker,omitempty"`
 	// Reason is the operator's optional note for Pause, which the status shows.
 	Reason string `json:"reason,omitempty"`
@@ -40,6 +42,8 @@ type Result struct {
 	// Replicas is the number of replicas that StartDecommission has to move, and Bytes is their local size, which can be Unknown.
 	Replicas int   `json:"replicas,omitempty"`
 	Bytes    int64 `json:"bytes,omitempty"`
+	// Ended describes the waiting periods that ResumeNow ends.
+	Ended []string `json:"ended,omitempty"`
 	// Warnings describe what will delay or block an accepted change.
 	Warnings []string `json:"warnings,omitempty"`
 }

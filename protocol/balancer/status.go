@@ -123,6 +123,8 @@ type Hold struct {
 	// SinceMs is when the condition began, and UntilMs is when it ends by itself. Each is 0 if it is not known.
 	SinceMs int64 `json:"since_ms,omitempty"`
 	UntilMs int64 `json:"until_ms,omitempty"`
+	// Command is the command with which an operator ends the hold, if there is one.
+	Command string `json:"command,omitempty"`
 }
 
 // Move is a change to the replicas of one partition. The first replica of To is the preferred leader.

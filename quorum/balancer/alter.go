@@ -20,7 +20,7 @@ func readChange(req *protocol.DocumentRequest) (c api.Change, _ *errcode.Error) 
 		return c, err
 	}
 	switch c.Action {
-	case api.Pause, api.Resume:
+	case api.Pause, api.Resume, api.ResumeNow:
 	case api.StartDecommission, api.CancelDecommission, api.StartMaintenance, api.EndMaintenance:
 		if c.Broker == nil || *c.Broker < 0 {
 			return c, errcode.New(errcode.InvalidRequest, "The action %s requires a broker ID.", c.Action)
@@ -57,10 +57,13 @@ func (b *Balancer) Alter(in controller.Input, req *protocol.DocumentRequest, cen
 		resp.ErrorCode, resp.ErrorMessage = int16(err.Code), &err.Message
 		return controller.Decision{}, resp
 	}
-	result.Changed = result.Changed || len(records) > 0
+	result.Changed = len(records) > 0 || len(result.Ended) > 0
 	resp.Document, _ = json.Marshal(result) // a Result always encodes
 	if change.ValidateOnly {
 		return controller.Decision{}, resp
+	}
+	if change.Action == api.ResumeNow {
+		b.waive(in.NowMs)
 	}
 	return controller.Decision{Records: records, Atomic: true}, resp
 }
@@ -75,6 +78,9 @@ func (b *Balancer) alter(in controller.Input, c api.Change, census *Census, resu
 		pause := balancerstate.Pause{Principal: principal, SinceMs: in.WallMs(), Reason: c.Reason}
 		return []record.Message{balancerstate.Pauses.Put(balancerstate.PauseKey, pause)}, nil
 	case api.Resume:
+		return b.resume(), nil
+	case api.ResumeNow:
+		result.Ended = b.waitingPeriods(in.NowMs)
 		return b.resume(), nil
 	}
 	id := kafka.BrokerID(*c.Broker)

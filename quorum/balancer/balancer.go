@@ -73,6 +73,8 @@ type epochState struct {
 	view *View
 
 	assessment assessment
+	// waivedMs is when an operator last ended the running waiting periods, or 0.
+	waivedMs int64
 	// generation counts the changes that make a plan unsafe or wasteful to run. The plan runs only while evaluation.generation equals it.
 	generation uint64
 	evaluation *evaluation

@@ -109,7 +109,7 @@ func (b *Balancer) decommissionWarnings(in controller.Input, id kafka.BrokerID, 
 	}
 	for _, h := range b.assessment.holds {
 		if !slices.Contains(h.Brokers, int32(id)) && h.Kind != api.HoldQuorum {
-			warnings = append(warnings, "no replica moves while this applies: "+h.Message)
+			warnings = append(warnings, "no replica moves while this applies: "+describeHold(h, in.NowMs))
 		}
 	}
 	return warnings

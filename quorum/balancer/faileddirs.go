@@ -29,7 +29,7 @@ func (b *Balancer) assessDirectories() {
 	for broker := range b.in.Image.Brokers() {
 		d := dirDeadline{sinceMs: b.history.brokers[broker.ID].dirsChangedMs}
 		lostMs := d.sinceMs + b.settings.BrokerDownMs
-		if d.passed = b.in.NowMs >= lostMs; !d.passed {
+		if d.passed = b.in.NowMs >= lostMs || b.waived(d.sinceMs); !d.passed {
 			a.expiresMs = earliest(a.expiresMs, lostMs)
 		}
 		a.deadlines[broker.ID] = d
@@ -96,7 +96,7 @@ func (v *View) describeFailedDirs() (holds []api.Hold, warnings []string) {
 		default:
 			holds = append(holds, api.Hold{
 				Kind: api.HoldFailedDirectory, Brokers: []int32{int32(id)}, SinceMs: d.sinceMs, UntilMs: d.sinceMs + v.settings.BrokerDownMs,
-				Message: text + ", which counts as lost unless it returns within kvorum.balancer.broker.down.ms",
+				Message: text + ", which counts as lost unless it returns within kvorum.balancer.broker.down.ms", Command: resumeNowCommand,
 			})
 		}
 	}

@@ -26,8 +26,10 @@ type uptime struct {
 	// downMs is when this process first saw the broker inactive. Time before the process started does not count, so that no broker is declared lost
 	// just after the whole cluster was stopped.
 	downMs int64
-	// returnedMs is when the broker became active again, or 0. laggingMs is when it was last seen outside an ISR.
+	// returnedMs is when the broker became active again, or 0. catchingUp is true from then until it is seen in all of its ISRs, and laggingMs is when it
+	// was last seen outside an ISR during that time.
 	returnedMs, laggingMs int64
+	catchingUp            bool
 	// leftMs is when the balancer last removed a replica from the broker, or 0.
 	leftMs int64
 	// dirs holds the registered log directories, and dirsChangedMs is when this process first saw them.
@@ -63,11 +65,22 @@ func (h *brokerHistory) observe(nowMs, changedMs int64, im *image.Image) bool {
 		}
 		u.established = u.established || b.Epoch != u.epoch
 		if !u.active && b.Active() && u.established {
-			u.returnedMs = changedMs
+			u.returnedMs, u.catchingUp = changedMs, true
 		}
 		u.epoch, u.active, u.established = b.Epoch, b.Active(), u.established || b.Active()
 	}
 	return true
+}
+
+// trackCatchUp notes whether a broker was outside an ISR in an image that has the given registration. Only the catch-up after a return prolongs the
+// wait. A replica that leaves an ISR later, or after the wait has ended, is no sign of a restart.
+func (u *uptime) trackCatchUp(nowMs int64, seen *image.Broker, lagging bool, s *settings) {
+	if !u.catchingUp || !seen.Active() || seen.Epoch != u.epoch {
+		return
+	}
+	if u.catchingUp = lagging && nowMs < u.settledMs(s); u.catchingUp {
+		u.laggingMs = nowMs
+	}
 }
 
 // settledMs returns when the wait after the broker's last return ends, or 0 if it has not restarted.

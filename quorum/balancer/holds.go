@@ -79,12 +79,13 @@ func (b *Balancer) assessBrokers() {
 	a := &b.assessment
 	a.states = make(map[kafka.BrokerID]api.BrokerState, b.in.Image.BrokerCount())
 	for broker := range b.in.Image.Brokers() {
-		switch lostMs := b.history.brokers[broker.ID].downMs + b.settings.BrokerDownMs; {
+		downMs := b.history.brokers[broker.ID].downMs
+		switch lostMs := downMs + b.settings.BrokerDownMs; {
 		case broker.Active():
 			a.states[broker.ID] = api.BrokerUp
 		case !broker.Fenced:
 			a.states[broker.ID] = api.BrokerShuttingDown
-		case b.in.NowMs < lostMs:
+		case b.in.NowMs < lostMs && !b.waived(downMs):
 			a.states[broker.ID], a.expiresMs = api.BrokerDown, earliest(a.expiresMs, lostMs)
 		default:
 			a.states[broker.ID] = api.BrokerLost
@@ -92,10 +93,13 @@ func (b *Balancer) assessBrokers() {
 	}
 }
 
-// hold adds a hold, unless it has expired.
+// hold adds a hold, unless it has expired or an operator has ended it.
 func (b *Balancer) hold(h api.Hold, format string, args ...any) {
-	if h.UntilMs != 0 && h.UntilMs <= b.in.NowMs {
-		return
+	if h.UntilMs != 0 {
+		if h.UntilMs <= b.in.NowMs || b.waived(h.SinceMs) {
+			return
+		}
+		h.Command = resumeNowCommand
 	}
 	h.Message = fmt.Sprintf(format, args...)
 	b.assessment.holds = append(b.assessment.holds, h)
@@ -104,16 +108,18 @@ func (b *Balancer) hold(h api.Hold, format string, args ...any) {
 
 func (b *Balancer) holdForOperator() {
 	for _, e := range b.stored.pauses.Entries {
-		b.hold(api.Hold{Kind: api.HoldOperator, SinceMs: e.Value.SinceMs}, "%s",
+		b.hold(api.Hold{Kind: api.HoldOperator, SinceMs: e.Value.SinceMs, Command: resumeCommand}, "%s",
 			strings.TrimSuffix(fmt.Sprintf("%s paused the balancer: %s", e.Value.Principal, e.Value.Reason), ": "))
 	}
 	for _, m := range b.maintenance() {
 		if !b.stored.isDraining(kafka.BrokerID(m.Broker)) {
-			b.hold(api.Hold{Kind: api.HoldMaintenance, Brokers: []int32{m.Broker}, SinceMs: m.SinceMs}, "broker %d is in maintenance", m.Broker)
+			stop := fmt.Sprintf("kvorum cluster maintenance stop --broker %d", m.Broker)
+			b.hold(api.Hold{Kind: api.HoldMaintenance, Brokers: []int32{m.Broker}, SinceMs: m.SinceMs, Command: stop}, "broker %d is in maintenance", m.Broker)
 		}
 	}
 	if invalid := b.stored.invalid(); len(invalid) > 0 {
-		b.hold(api.Hold{Kind: api.HoldInvalidState}, "%s in the metadata cannot be decoded, starting with %s", count(len(invalid), "entry", "entries"), invalid[0])
+		b.hold(api.Hold{Kind: api.HoldInvalidState, Command: resumeCommand},
+			"%s in the metadata cannot be decoded, starting with %s", count(len(invalid), "entry", "entries"), invalid[0])
 	}
 }
 
@@ -165,8 +171,8 @@ func (b *Balancer) holdForRestarts() {
 			continue
 		}
 		if u.flapping(&b.settings) {
-			h.Kind, h.SinceMs = api.HoldFlapping, u.outagesMs[flapOutages-1]
-			what = fmt.Sprintf("has gone down %d times in %s; repair it, stop it or decommission it", flapOutages, duration(u.outagesMs[0]-h.SinceMs))
+			h.Kind = api.HoldFlapping
+			what = fmt.Sprintf("has gone down %d times in %s; repair it, stop it or decommission it", flapOutages, duration(u.outagesMs[0]-u.outagesMs[flapOutages-1]))
 		}
 		b.hold(h, "broker %d %s", id, what)
 	}

@@ -8,6 +8,7 @@ import (
 	"kvorum/internal/balance"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	api "kvorum/protocol/balancer"
 )
 
 // Stuck reports whether the balancer has had work and made no progress for a long time.
@@ -34,7 +35,7 @@ func (v *View) Problems(nowMs int64) (all []problem.Problem) {
 				Kind: problem.DecommissionStuck, Brokers: []int32{int32(id)},
 				Summary: fmt.Sprintf("the decommission of broker %d makes no progress: %s", id, why),
 				Impact:  "the broker keeps its remaining replicas and stays registered",
-				Remedy:  "remove the cause, or cancel the decommission; `kvorum cluster balancer status` shows the details",
+				Remedy:  v.remedy("cancel the decommission"),
 			})
 		}
 	}
@@ -44,11 +45,20 @@ func (v *View) Problems(nowMs int64) (all []problem.Problem) {
 				Kind:    problem.BalancerStuck,
 				Summary: "the balancer makes no progress: " + why,
 				Impact:  "the cluster stays unbalanced, and the replicas of lost brokers are not restored",
-				Remedy:  "remove the cause, or pause the balancer; `kvorum cluster balancer status` shows the details",
+				Remedy:  v.remedy("pause the balancer"),
 			})
 		}
 	}
 	return all
+}
+
+// remedy names the command that ends a hold, if the holds are all that the balancer waits for and each has one. Otherwise it offers the alternative.
+func (v *View) remedy(alternative string) string {
+	lacksCommand := func(h api.Hold) bool { return h.Command == "" }
+	if len(v.stored.moves.Entries) == 0 && len(v.holds) > 0 && !slices.ContainsFunc(v.holds, lacksCommand) {
+		return fmt.Sprintf("to end the wait, run `%s`", v.holds[0].Command)
+	}
+	return fmt.Sprintf("remove the cause, or %s; `kvorum cluster balancer status` shows the details", alternative)
 }
 
 // obstacle explains why no move makes progress, or returns "" if there is no known reason.

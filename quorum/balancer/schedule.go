@@ -70,7 +70,7 @@ func (b *Balancer) nextTask() *Task {
 		t.planning = &planning{
 			generation: b.generation, settings: b.settings, states: b.assessment.states, deadlines: b.assessment.deadlines, impaired: b.impairedBrokers(),
 			deleting: b.history.leftSince(b.in.NowMs - deletionMs), pinsUnknown: b.in.NowMs < b.pinsUnknownUntilMs(),
-			pins: b.pins.since(b.in.NowMs - b.settings.pinMs()), departures: b.departures.since(b.in.NowMs - b.settings.pinMs()),
+			pins: b.activePins(b.in.NowMs), departures: b.departures.since(b.in.NowMs - b.settings.pinMs()),
 		}
 	} else {
 		for _, m := range b.stored.moves.Entries {
@@ -91,9 +91,7 @@ func (b *Balancer) Accept(nowMs int64, r *Result) {
 	b.schedule.running, b.schedule.sampleAtMs = nil, nowMs+b.settings.sampleMs()
 	b.loads, b.staleRates, b.due, b.assessment.current = r.loads, true, true, false
 	for id, u := range b.history.brokers {
-		if r.lagging[id] > 0 {
-			u.laggingMs = nowMs
-		}
+		u.trackCatchUp(nowMs, t.Image.Broker(id), r.lagging[id] > 0, &b.settings)
 	}
 	b.recordProgress(r)
 	b.adjustBackOff(r, t.moving)

@@ -173,13 +173,24 @@ func balancerPauseCommand(flags *connect.BrokerFlags) *cobra.Command {
 }
 
 func balancerResumeCommand(flags *connect.BrokerFlags) *cobra.Command {
+	change, now := balancer.Change{Action: balancer.Resume}, false
 	cmd := &cobra.Command{
-		Use: "resume", Short: "End a pause of the balancer", Args: cobra.NoArgs,
-		Long: "End a pause that `kvorum cluster balancer pause` started. The command does not change the mode, and\n" +
-			"does not override the balancer's own reasons to wait, such as a broker that is restarting.",
-		Example: "  kvorum cluster balancer resume",
+		Use: "resume", Short: "End a pause of the balancer, or its waiting periods", Args: cobra.NoArgs,
+		Long: "End a pause that `kvorum cluster balancer pause` started. The command does not change the mode.\n\n" +
+			"The balancer also waits on its own, for example after a broker has restarted. With --now, every wait\n" +
+			"that `kvorum cluster balancer status` shows with a time left ends as if that time had passed. A\n" +
+			"broker that is down then counts as lost, and auto mode replaces its replicas. Later waits still apply.",
+		Example: "  kvorum cluster balancer resume\n  kvorum cluster balancer resume --now --dry-run\n  kvorum cluster balancer resume --now",
 	}
-	return addBalancerChange(cmd, flags, &balancer.Change{Action: balancer.Resume}, "resumed", "not paused")
+	cmd.Flags().BoolVar(&now, "now", false, "also end the waiting periods that are running")
+	send := addBalancerChange(cmd, flags, &change, "resumed", "not paused").RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if now {
+			change.Action = balancer.ResumeNow
+		}
+		return send(cmd, args)
+	}
+	return cmd
 }
 
 // addBalancerChange makes cmd send change. did and unchanged are the texts for a request that changes the state and for one that does not.
@@ -195,8 +206,13 @@ func addBalancerChange(cmd *cobra.Command, flags *connect.BrokerFlags, change *b
 				_, err := output.Fprintf(cmd.OutOrStdout(), "balancer: %s\n", unchanged)
 				return err
 			}
-			err = output.ReportResult(cmd, change.ValidateOnly, string(change.Action), did, []string{"balancer"})
-			output.RecordDetails(cmd, map[string]bool{"changed": result.Changed})
+			err = output.ReportResult(cmd, change.ValidateOnly, cmd.Name(), did, []string{"balancer"})
+			output.RecordDetails(cmd, balancer.Result{Changed: result.Changed, Ended: result.Ended})
+			if !output.Structured(cmd) {
+				for _, wait := range result.Ended {
+					output.Fprintf(cmd.OutOrStdout(), "  without waiting although %s\n", wait)
+				}
+			}
 			return err
 		})
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -105,11 +106,7 @@ func balancerDetails(s *balancer.Status) (lines []string) {
 		}
 	}
 	for _, h := range s.Holds {
-		line := "waiting: " + h.Message
-		if h.UntilMs > s.NowMs {
-			line += fmt.Sprintf(" (%v left)", max(wholeSeconds(h.UntilMs-s.NowMs), time.Second))
-		}
-		lines = append(lines, line)
+		lines = append(lines, holdText(h, s.NowMs))
 	}
 	for _, f := range s.Findings {
 		lines = append(lines, fmt.Sprintf("cannot fix (%s): %s", f.Goal, f.Message))
@@ -121,6 +118,14 @@ func balancerDetails(s *balancer.Status) (lines []string) {
 		lines = append(lines, "warning: "+warning)
 	}
 	return lines
+}
+
+// holdText describes a hold and the time until it ends by itself.
+func holdText(h balancer.Hold, nowMs int64) string {
+	if h.UntilMs > nowMs {
+		return fmt.Sprintf("waiting: %s (%v left)", h.Message, max(wholeSeconds(h.UntilMs-nowMs), time.Second))
+	}
+	return "waiting: " + h.Message
 }
 
 // planText sums up a plan, such as "5 moves (replica-count 3, leader-count 2), 1.0 GiB to copy".
@@ -239,6 +244,10 @@ func balancerSteps(s *balancer.Status) (steps []string) {
 	}
 	if s.State == balancer.StatePaused {
 		steps = append(steps, "to end the pause: `kvorum cluster balancer resume`")
+	}
+	timed := func(h balancer.Hold) bool { return h.UntilMs > s.NowMs && h.Command != "" }
+	if i := slices.IndexFunc(s.Holds, timed); i >= 0 && balancing.Executes(s) {
+		steps = append(steps, fmt.Sprintf("to stop waiting for the time to pass: `%s`", s.Holds[i].Command))
 	}
 	for _, m := range s.Maintenance {
 		steps = append(steps, fmt.Sprintf("to end the maintenance of broker %d: %s", m.Broker, endMaintenance(m.Broker)))

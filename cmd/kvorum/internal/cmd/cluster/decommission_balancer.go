@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -110,7 +111,7 @@ func (d *decommission) previewWithBalancer(ctx context.Context) error {
 
 // followBalancer shows the progress until the decommission ends.
 func (d *decommission) followBalancer(ctx context.Context, client *balancing.Client) error {
-	p := output.NewProgress(d.cmd)
+	p, shown := output.NewProgress(d.cmd), map[string]bool{}
 	for lastResponse := time.Now(); ; {
 		status, err := client.Status(ctx, 1)
 		if err == nil {
@@ -130,11 +131,27 @@ func (d *decommission) followBalancer(ctx context.Context, client *balancing.Cli
 		default:
 			total := max(progress.Replicas, progress.ReplicasLeft)
 			p.Update("%s %s", output.ProgressBar(total-progress.ReplicasLeft, total), decommissionProgress(progress))
+			d.showHolds(p.Clearing(d.cmd.ErrOrStderr()), status, shown)
 		}
 		if time.Since(lastResponse) > maxPollFailureTime && err != nil || !clock.Sleep(ctx, decommissionPollInterval) {
 			p.End()
 			return d.detached(ctx, err)
 		}
+	}
+}
+
+// showHolds prints each hold once, with when and how it ends. The progress line has no room for that, because it is truncated to the terminal's width.
+func (d *decommission) showHolds(w io.Writer, s *balancer.Status, shown map[string]bool) {
+	for _, h := range s.Holds {
+		if shown[h.Message] || h.Kind == balancer.HoldFailedDirectory {
+			continue
+		}
+		shown[h.Message] = true
+		text := holdText(h, s.NowMs)
+		if h.Command != "" {
+			text += d.connection.AddToAdvice(d.cmd, fmt.Sprintf("; `%s` ends the wait", h.Command))
+		}
+		output.Fprintf(w, "%s\n", text)
 	}
 }
 

@@ -71,9 +71,12 @@ func advisoriesOf(s *balancer.Status) (all []advisory) {
 	}
 	for i := range s.Decommissions {
 		if d := &s.Decommissions[i]; d.State != balancer.DecommissionDone {
+			remedy := fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker)
+			if d.Blocked != "" && len(s.Holds) > 0 && s.Holds[0].Command != "" {
+				remedy += fmt.Sprintf(", or end the wait with `%s`", s.Holds[0].Command)
+			}
 			all = append(all, advisory{
-				Kind: problem.Decommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)),
-				Remedy: fmt.Sprintf("follow the progress with `kvorum cluster decommission %d`", d.Broker),
+				Kind: problem.Decommission, Summary: fmt.Sprintf("broker %d is being decommissioned: %s", d.Broker, decommissionProgress(d)), Remedy: remedy,
 			})
 		}
 	}
