@@ -117,7 +117,10 @@ func TestAddLogDirs(t *testing.T) {
 		{Dir: "/offline", ErrorCode: 56},
 		{Dir: "/old", TotalBytes: -1, UsableBytes: -1, Topics: holds(99, true)},
 		{Dir: "/data", TotalBytes: 100, UsableBytes: 30, Topics: holds(20, false)},
-	}, nil})
+	}, nil}, func(int) bool { return true })
+	if model.Brokers[0].Cordoned {
+		t.Error("a kvorum broker with one offline directory receives no replicas")
+	}
 	p, want := model.Partitions[0], []balance.Dir{{Path: "/old"}, {Path: "/data", Capacity: 100, Used: 70}}
 	if p.Bytes != 20 || !slices.Equal(p.Dirs, []int{balance.Unknown, 1}) || !slices.Equal(model.Brokers[0].Dirs, want) || model.Brokers[1].Dirs != nil {
 		t.Errorf("got %+v", model)

@@ -2,7 +2,9 @@ package reassign
 
 import (
 	"context"
+	"net"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +14,7 @@ import (
 	"kvorum/admin/topics"
 	"kvorum/config"
 	"kvorum/internal/balance"
+	"kvorum/protocol"
 )
 
 // fullDisk is the disk usage above which PlanBalance warns, and which PlanDrain exceeds only as a last resort. It is higher than the balancer's
@@ -45,7 +48,11 @@ func clusterModel(ctx context.Context, c *conn.Cluster, m kadm.Metadata, names [
 	for i, b := range m.Brokers {
 		ids[i], model.Brokers = b.NodeID, append(model.Brokers, balance.Broker{ID: b.NodeID, Rack: conn.OrEmpty(b.Rack)})
 	}
-	addLogDirs(model, describeLogDirs(ctx, c, ids, selected))
+	addLogDirs(model, describeLogDirs(ctx, c, ids, selected), func(i int) bool {
+		address := net.JoinHostPort(m.Brokers[i].Host, strconv.Itoa(int(m.Brokers[i].Port)))
+		serves, _ := c.Access.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDescribeLoad) // After an error, the broker may be Apache Kafka.
+		return serves
+	})
 	return model
 }
 
@@ -63,8 +70,9 @@ func addFencedBrokers(ctx context.Context, c *conn.Cluster, model *balance.Clust
 	return nil
 }
 
-// addLogDirs fills in the disks and sizes. dirs has an entry for each broker of the model. A partition has the size of its largest replica.
-func addLogDirs(model balance.Cluster, dirs [][]kmsg.DescribeLogDirsResponseDir) {
+// addLogDirs fills in the disks and sizes. dirs has an entry for each broker of the model, and isKvorum takes such an index. A partition has the size of
+// its largest replica.
+func addLogDirs(model balance.Cluster, dirs [][]kmsg.DescribeLogDirsResponseDir, isKvorum func(int) bool) {
 	partitions := make(map[topicpart.Key]*balance.Partition, len(model.Partitions))
 	for i, p := range model.Partitions {
 		partitions[topicpart.Key{Topic: p.Topic, Partition: p.Index}] = &model.Partitions[i]
@@ -74,8 +82,8 @@ func addLogDirs(model balance.Cluster, dirs [][]kmsg.DescribeLogDirsResponseDir)
 		b.Cordoned = allCordoned(dirs[i])
 		for _, d := range dirs[i] {
 			if d.ErrorCode != 0 {
-				// The broker could get a partition that is still on the failed disk, and would fail to start with both copies once that disk returns.
-				b.Cordoned = true
+				// The broker could get a partition that is still on the failed disk. Apache Kafka fails to start with both copies once that disk returns.
+				b.Cordoned = b.Cordoned || !isKvorum(i)
 				continue
 			}
 			for _, t := range d.Topics {

@@ -87,8 +87,8 @@ func TestBalanceWaitsForAnUnavailableRack(t *testing.T) {
 	for name, disable := range map[string]func(balance.Cluster){
 		"down":     func(c balance.Cluster) { c.Brokers[5].State = balance.Down },
 		"cordoned": func(c balance.Cluster) { c.Brokers[5].Cordoned = true },
-		"partly offline": func(c balance.Cluster) {
-			addLogDirs(c, [][]kmsg.DescribeLogDirsResponseDir{5: {healthy, offline}})
+		"Apache Kafka, and partly offline": func(c balance.Cluster) {
+			addLogDirs(c, [][]kmsg.DescribeLogDirsResponseDir{5: {healthy, offline}}, func(int) bool { return false })
 		},
 	} {
 		plan := func(o Balance) (*BalancePlan, error) {

@@ -94,7 +94,11 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 		for p := range t.Partitions() {
 			switch {
 			case t.New != nil && hosts(p.New, ps.self):
-				changed = append(changed, assignment{t.New, p.ID, p.New})
+				a := assignment{t.New, p.ID, p.New}
+				if ps.replacesOffline(a, p.Old) && ps.remove(a.name(), t.New.ID, false) {
+					gone = append(gone, removedLog{TopicPartition: a.name(), topicID: t.New.ID, needed: true})
+				}
+				changed = append(changed, a)
 			case hosts(p.Old, ps.self):
 				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}, topicID: t.Old.ID}
 				if t.New == nil && ps.keepDeleted > 0 {
@@ -127,6 +131,17 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 	default:
 		close(ps.published)
 	}
+}
+
+// replacesOffline reports whether one image has removed a replica in an offline log directory, and added the broker again with another directory. The new
+// replica would otherwise inherit the failure. The controllers do not rely on its records yet, so it may start empty.
+func (ps *Partitions) replacesOffline(a assignment, before *image.Partition) bool {
+	if !slices.Contains(a.state.Adding, ps.self) || !hosts(before, ps.self) || before.Directory(ps.self) == a.state.Directory(ps.self) ||
+		slices.Contains(a.state.ISR, ps.self) || slices.Contains(a.state.ELR, ps.self) {
+		return false
+	}
+	dir, exists := ps.dirs.DirectoryOf(a.name())
+	return !exists || !slices.Contains(ps.dirs.Online(), dir)
 }
 
 // RetainedInfo returns the metadata needed to restore a partition of a deleted topic.
@@ -164,6 +179,7 @@ const appliers = 8
 // setStraysAside renames the logs that the image does not assign to this broker, because the topic is unknown or the partition's replicas are on
 // other brokers. It also renames the logs that are known to belong to an earlier topic of the same name, which openLog would rename one at a time.
 func (ps *Partitions) setStraysAside(im *image.Image) {
+	ps.resolveDuplicates(im)
 	assigned := func(tp kafka.TopicPartition) bool { return hosts(stateByName(im, tp), ps.self) }
 	ps.dirs.ForgetUnless(assigned)
 	var strays []kafka.TopicPartition
@@ -177,6 +193,19 @@ func (ps *Partitions) setStraysAside(im *image.Image) {
 	}
 	// One call renames current and future logs, and writes the checkpoints once for all of them.
 	if err := ps.dirs.Stray(strays...); err != nil {
+		ps.logger.Error("cannot rename stray log", "error", err)
+	}
+}
+
+// resolveDuplicates keeps one copy of each partition that is in several log directories.
+func (ps *Partitions) resolveDuplicates(im *image.Image) {
+	err := ps.dirs.ResolveDuplicates(func(tp kafka.TopicPartition) logdirs.Placement {
+		if state := stateByName(im, tp); hosts(state, ps.self) {
+			return logdirs.Placement{Topic: im.TopicByName(tp.Topic).ID, Directory: state.Directory(ps.self)}
+		}
+		return logdirs.Placement{}
+	})
+	if err != nil {
 		ps.logger.Error("cannot rename stray log", "error", err)
 	}
 }

@@ -65,13 +65,30 @@ func TestBalancerKeepsTwoReplicasInEachRack(t *testing.T) {
 	awaitOrders(t, cluster, twoInTheWest)
 }
 
-// TestBalancerReplacesReplicasOfFailedDirectory also checks that the broker starts when its disk returns with the old replicas.
+// produceToOrders writes a record to each partition of the topic orders.
+func produceToOrders(t *testing.T, cluster *kvorumtest.Cluster, value string) {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Bootstrap), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for partition := range int32(6) {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Partition: partition, Value: []byte(value)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestBalancerReplacesReplicasOfFailedDirectory then makes the broker the only spare, so that it receives the same partitions again. The broker must start
+// when its disk returns with the old copies, and serve the new ones.
 func TestBalancerReplacesReplicasOfFailedDirectory(t *testing.T) {
 	t.Parallel()
 	good, bad := filepath.Join(t.TempDir(), "good"), filepath.Join(t.TempDir(), "bad")
 	cluster, sh := startRepairCluster(t, 3, kvorumtest.PropertyOf(3, "log.dirs", filepath.ToSlash(good+","+bad)),
 		kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 6, Replicas: 2}))
 	sh.awaitOutput(t, "cluster health", "healthy: 6 partitions")
+	produceToOrders(t, cluster, "before")
 	meta, err := nodedir.ReadMeta(bad)
 	if err != nil {
 		t.Fatal(err)
@@ -94,12 +111,39 @@ func TestBalancerReplacesReplicasOfFailedDirectory(t *testing.T) {
 	sh.awaitOutput(t, "cluster balancer status", "auto mode: nothing to move")
 	awaitOrders(t, cluster, func(p kadm.PartitionDetail) bool { return len(p.Replicas) == 2 && len(p.ISR) == 2 })
 
+	sh.done(t, "cluster", "config", "set", "kvorum.balancer.mode=advise")
+	sh.awaitIdle(t)
+	sh.done(t, "partitions", "balance", "--without", "2", "--dry-run")
+	sh.done(t, "cluster", "decommission", "2")
+	cluster.Stop(2)
+	onBroker3 := func(p kadm.PartitionDetail) bool {
+		return len(p.Replicas) == 2 && len(p.ISR) == 2 && slices.Contains(p.ISR, 3)
+	}
+	awaitOrders(t, cluster, onBroker3)
+	produceToOrders(t, cluster, "after")
+
 	cluster.Stop(3)
 	if err := errors.Join(os.Remove(bad), os.Rename(bad+".away", bad)); err != nil {
 		t.Fatal(err)
 	}
+	logsIn := func(dir, pattern string) int {
+		names, _ := filepath.Glob(filepath.Join(dir, pattern)) // The pattern is valid.
+		return len(names)
+	}
+	if logsIn(bad, "orders-?") == 0 || logsIn(good, "orders-?") != 6 {
+		t.Fatal("the broker has no partition twice")
+	}
 	if err := cluster.Start(t.Context(), 3); err != nil {
 		t.Fatal(err)
 	}
+	awaitOrders(t, cluster, onBroker3)
+	if logsIn(bad, "orders-?") != 0 || logsIn(good, "orders-?") != 6 {
+		t.Error("the broker has not kept the assigned copies")
+	}
 	sh.awaitOutput(t, "cluster health", "healthy: 6 partitions")
+	for deadline := time.Now().Add(time.Minute); logsIn(bad, "*-stray") > 0; time.Sleep(pollInterval) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the old copies were not removed:\n%s", sh.done(t, "partitions", "strays", "list"))
+		}
+	}
 }

@@ -114,7 +114,7 @@ func (t *Task) modelBroker(b api.Broker, loads load.Snapshot, drainOnly bool) ba
 	switch {
 	case b.State == api.BrokerUp:
 		m.State = balance.Live
-		m.Cordoned = slices.Contains(t.planning.impaired, id) || isSilent(loads, id) || hasOfflineDir(loads[id]) ||
+		m.Cordoned = slices.Contains(t.planning.impaired, id) || isSilent(loads, id) || risksDuplicates(loads[id]) ||
 			!controller.AcceptsReplicas(t.Image, t.Image.Broker(id))
 	case b.State == api.BrokerLost && !drainOnly && !m.Draining:
 		m.State = balance.Lost

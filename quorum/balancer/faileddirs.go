@@ -78,10 +78,10 @@ func (t *Task) failedReplicas(part *image.Partition, e *evaluation) (lost []int3
 	return lost
 }
 
-// hasOfflineDir reports whether a broker has reported a failed log directory. Such a broker receives no replicas. It could otherwise get a partition back
-// that is still on the failed disk, and would fail to start with both copies once that disk works again.
-func hasOfflineDir(report load.Broker) bool {
-	return slices.ContainsFunc(report.Dirs, func(d load.Dir) bool { return d.Offline })
+// risksDuplicates reports whether an Apache Kafka broker has a failed log directory. Such a broker receives no replicas. It could otherwise get a partition
+// back that is still on the failed disk, and unlike a kvorum broker, it would fail to start with both copies once that disk works again.
+func risksDuplicates(report load.Broker) bool {
+	return report.SizesOnly && slices.ContainsFunc(report.Dirs, func(d load.Dir) bool { return d.Offline })
 }
 
 // describeFailedDirs returns a hold for each broker whose failed directories may still return, and a warning for each other broker that has any.

@@ -163,7 +163,7 @@ func (b *Balancer) obstacleTo(m *plannedMove) string {
 		switch {
 		case adds(&m.Move, id):
 			if !broker.Active() || !controller.AcceptsReplicas(b.in.Image, broker) || slices.Contains(impaired, id) || isSilent(b.loads, id) ||
-				hasOfflineDir(b.loads[id]) {
+				risksDuplicates(b.loads[id]) {
 				return fmt.Sprintf("broker %d cannot receive replicas", id)
 			}
 			if !b.hasRoom(id, m) {

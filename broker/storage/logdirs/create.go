@@ -47,6 +47,9 @@ func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config stora
 	if e := d.partitions[p]; e != nil {
 		return e, e.parent.offline()
 	}
+	if err := d.checkNotDuplicated(p); err != nil {
+		return nil, err
+	}
 	parent, err := d.choose(where)
 	if err != nil {
 		return nil, err

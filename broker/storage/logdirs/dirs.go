@@ -130,6 +130,8 @@ type Dirs struct {
 
 	mu         sync.RWMutex
 	partitions map[kafka.TopicPartition]*logEntry
+	// duplicates contains the copies of each partition that was found in several directories, until ResolveDuplicates. Such a partition is not in partitions.
+	duplicates map[kafka.TopicPartition][]*logEntry
 	// preferred contains the preferred log directories of partitions that are not on this broker yet.
 	preferred map[kafka.TopicPartition]*directory
 	// failedRemovals contains the removed logs that could not be renamed yet, by the name of their directory.
@@ -233,12 +235,13 @@ type logEntry struct {
 }
 
 // Open locks the log directories and discovers the partitions in them. An unreadable directory starts offline, provided that at least one
-// directory is usable. If two directories contain the same partition, Open returns an error that names both. The caller must close the result.
+// directory is usable. A partition that is in several directories stays offline until ResolveDuplicates. The caller must close the result.
 func Open(o Options) (*Dirs, error) {
 	d := &Dirs{
 		o: o, steady: clock.SteadyFrom(o.Clock.Now()), failures: make(chan *directory, len(o.Directories)), files: storage.NewFiles(o.FS, o.OpenFiles),
 		partitions: map[kafka.TopicPartition]*logEntry{}, preferred: map[kafka.TopicPartition]*directory{}, failedRemovals: map[string]failedRemoval{},
 		unflushed: map[*storage.Log]bool{}, exhausted: map[*storage.Log]bool{}, wake: make(chan struct{}, 1), wakeCreator: make(chan struct{}, 1),
+		duplicates: map[kafka.TopicPartition][]*logEntry{},
 	}
 	env := &d.environment
 	d.deleter = &deleter{environment: env}
@@ -266,7 +269,7 @@ func Open(o Options) (*Dirs, error) {
 		if err == nil {
 			err = d.scan(dir)
 		}
-		if errors.Is(err, errLocked) || errors.As(err, new(*duplicateError)) {
+		if errors.Is(err, errLocked) || errors.Is(err, errAmbiguousNames) {
 			return nil, errors.Join(err, d.unlock())
 		}
 		if err != nil {
@@ -277,6 +280,7 @@ func Open(o Options) (*Dirs, error) {
 	if len(failed) == len(d.dirs) {
 		return nil, fmt.Errorf("no usable log directory: %w", errors.Join(append(failed, d.unlock())...))
 	}
+	d.strayFuturesOfDuplicates()
 	return d, nil
 }
 
@@ -310,6 +314,12 @@ func (d *Dirs) open(e *logEntry) (*storage.Log, error) {
 		return nil, fmt.Errorf("%s: %w", e.partition, ErrNoLog)
 	}
 	if err := e.parent.offline(); err != nil {
+		return nil, err
+	}
+	d.mu.RLock()
+	err := d.checkNotDuplicated(e.partition)
+	d.mu.RUnlock()
+	if err != nil {
 		return nil, err
 	}
 	if d.o.Config(e.partition.Topic).TieringUnavailable {
@@ -451,18 +461,25 @@ func (d *Dirs) list(of func(*logEntry) bool) []*logEntry {
 	return inOrder(all, of)
 }
 
-// listAll is like list, but includes future logs.
+// listAll is like list, but includes future logs and duplicates.
 func (d *Dirs) listAll(of func(*logEntry) bool) []*logEntry {
 	return inOrder(slices.Collect(d.entries), of)
 }
 
-// entries yields all current and future entries, in no particular order, with Dirs.mu and Moves.mu held.
+// entries yields all current, duplicated and future entries, in no particular order, with Dirs.mu and Moves.mu held.
 func (d *Dirs) entries(yield func(*logEntry) bool) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for _, e := range d.partitions {
 		if !yield(e) {
 			return
+		}
+	}
+	for _, copies := range d.duplicates {
+		for _, e := range copies {
+			if !yield(e) {
+				return
+			}
 		}
 	}
 	d.Moves.entries(yield)

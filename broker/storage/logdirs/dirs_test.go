@@ -239,7 +239,7 @@ func TestCleanShutdown(t *testing.T) {
 	}
 }
 
-func TestLockedAndDuplicate(t *testing.T) {
+func TestLockedDirectoryFailsOpen(t *testing.T) {
 	mem := vfs.FS(pebblevfs.NewMem())
 	o := dirsOptions(t, mem, "/a", "/b")
 	d := mustOpenDirs(t, o)
@@ -249,19 +249,7 @@ func TestLockedAndDuplicate(t *testing.T) {
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}
-	for _, path := range []string{"/a/t-0", "/b/t-0"} {
-		if err := mem.MkdirAll(path, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	_, err := Open(o)
-	if err == nil || !strings.Contains(err.Error(), "t-0 exists in both /a and /b") {
-		t.Errorf("duplicate partition: unexpected result %v", err)
-	}
-	if err := mem.RemoveAll("/b/t-0"); err != nil {
-		t.Fatal(err)
-	}
-	d = mustOpenDirs(t, o) // The failed Open has released the locks.
+	d = mustOpenDirs(t, o) // Close has released the locks.
 	if err := d.Close(1); err != nil {
 		t.Fatal(err)
 	}

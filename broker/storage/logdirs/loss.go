@@ -66,8 +66,8 @@ func (d *Dirs) AssumeNoLostWrites() {
 
 // markRecovered records that the directory has no torn log, unless one still waits for its recovery.
 func (d *Dirs) markRecovered(dir *directory) {
-	waits := func(e *logEntry) bool { return e.parent == dir && e.log.Load() == nil }
-	if dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.list(waits)) == 0) {
+	waits := func(e *logEntry) bool { return e.parent == dir && !e.future && e.log.Load() == nil }
+	if dir.offline() == nil && (dir.clean || dir.noLostWrites || len(d.listAll(waits)) == 0) {
 		dir.journal.SetStart(journal.Start{Ns: dir.journal.Start().Ns, Recovered: true})
 		d.saveJournal(dir)
 	}

@@ -195,7 +195,7 @@ func (m *Moves) detach(p kafka.TopicPartition) *logEntry {
 //
 // After a crash before step 3, both logs exist and the move continues. After a crash between steps 3 and 4, only the future log exists, and it is
 // complete. Adopt then renames it, as Apache Kafka does (LogManager.recoverAbandonedFutureLogs), because the controllers already know the new
-// directory. No crash leaves two current logs, which stop the startup of either implementation. Only a target that fails its fsync in step 4 can.
+// directory. No crash leaves two current logs, which stop the startup of Apache Kafka. Only a target that fails its fsync in step 4 can.
 //
 // On error, Finish returns the log that is still current, reopened if necessary, or nil if reopening also failed.
 func (m *Moves) Finish(p kafka.TopicPartition) (*storage.Log, error) {

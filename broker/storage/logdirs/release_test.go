@@ -1,6 +1,7 @@
 package logdirs
 
 import (
+	"errors"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -50,5 +51,8 @@ func TestMarkOfALaterReleaseStopsThisOne(t *testing.T) {
 	}
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "data-needs-a-release-after") {
 		t.Errorf("got %v", err)
+	}
+	if _, err := Open(o); !errors.Is(err, errAmbiguousNames) {
+		t.Errorf("the failed Open has kept its lock: got %v", err)
 	}
 }

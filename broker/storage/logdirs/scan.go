@@ -11,15 +11,6 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// duplicateError reports that two log directories contain the same partition.
-type duplicateError struct{ name, first, second string }
-
-func (e *duplicateError) Error() string {
-	p, _ := parseDirName(e.name)
-	return fmt.Sprintf("partition %s exists in both %s and %s; rename the older copy (from a failed disk that came back) to %s and restart the broker",
-		e.name, e.first, e.second, dirName(p, stray, kafka.ZeroUUID))
-}
-
 // scan reads the listing and the checkpoints of one log directory.
 func (d *Dirs) scan(dir *directory) error {
 	if err := d.lockDir(dir); err != nil {
@@ -92,12 +83,7 @@ func (d *Dirs) scan(dir *directory) error {
 func (d *Dirs) place(e *logEntry, kind dirKind) error {
 	switch kind {
 	case current:
-		if other := d.partitions[e.partition]; other != nil {
-			return &duplicateError{e.name, other.parent.Path, e.parent.Path}
-		}
-		d.partitions[e.partition] = e
-		e.parent.logs++
-		e.id.Store(e.parent.inventory.id(e.partition))
+		return d.addCurrent(e)
 	case future:
 		return d.Moves.load(e)
 	case deleting:
