@@ -48,11 +48,18 @@ type evaluation struct {
 	failed map[kafka.BrokerID]int
 	// reassigning lists the partitions that an operator is reassigning.
 	reassigning []statetable.Partition
-	// heldBack counts each broker's replicas that may not move at all because of an operator's reassignment or a canceled move.
-	heldBack map[kafka.BrokerID]int
+	// heldBack describes each broker's replicas that may not move at all.
+	heldBack map[kafka.BrokerID]heldReplicas
 	warnings []string
 	// incomplete is true if an active broker did not report its load.
 	incomplete bool
+}
+
+// heldReplicas counts the replicas of a broker that wait for a reassignment that is not the balancer's, such as one of topic, and those that wait after a
+// canceled move.
+type heldReplicas struct {
+	reassigning, canceled int
+	topic                 string
 }
 
 // plannedMove is a move that has not started.
@@ -69,7 +76,7 @@ type plannedMove struct {
 // moves off lost and decommissioned brokers are planned alone too, so that they can run while the others are held.
 func (t *Task) evaluate(loads load.Snapshot) *evaluation {
 	p := t.planning
-	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]int{}, failed: map[kafka.BrokerID]int{}}
+	e := &evaluation{generation: p.generation, heldBack: map[kafka.BrokerID]heldReplicas{}, failed: map[kafka.BrokerID]int{}}
 	cluster := balance.Cluster{Partitions: t.modelPartitions(loads, e)}
 	e.brokers = t.describeBrokers(cluster.Partitions, loads)
 	e.replicas = make(map[kafka.BrokerID]int, len(e.brokers))
@@ -199,9 +206,7 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 				e.reassigning = append(e.reassigning, key)
 			}
 			if foreign || p.frozen {
-				for _, broker := range part.Replicas {
-					e.heldBack[broker]++
-				}
+				e.holdBack(topic.Name, part, foreign)
 			}
 			if foreign || isPinned {
 				left++
@@ -214,6 +219,19 @@ func (t *Task) modelPartitions(loads load.Snapshot, e *evaluation) []balance.Par
 			count(left, "partition", "partitions"), duration(t.planning.settings.pinMs())))
 	}
 	return all
+}
+
+func (e *evaluation) holdBack(topic string, part *image.Partition, reassigning bool) {
+	for _, id := range part.Replicas {
+		held := e.heldBack[id]
+		if reassigning {
+			held.reassigning++
+			held.topic = cmp.Or(held.topic, topic)
+		} else {
+			held.canceled++
+		}
+		e.heldBack[id] = held
+	}
 }
 
 func modelPartition(key statetable.Partition, part *image.Partition, loads load.Snapshot) balance.Partition {

@@ -121,9 +121,13 @@ func (v *View) blocked(nowMs int64, id kafka.BrokerID) string {
 	if i := slices.IndexFunc(v.evaluation.findings, func(f balance.Violation) bool { return f.Broker == int32(id) && f.Goal == balance.Drain }); i >= 0 {
 		return v.evaluation.findings[i].Message
 	}
-	if n := v.evaluation.heldBack[id]; n > 0 {
-		return fmt.Sprintf("%s being reassigned by an operator, or had a move canceled in the last %s",
-			count(n, "of its partitions is", "of its partitions are"), duration(v.settings.pinMs()))
+	switch held := v.evaluation.heldBack[id]; {
+	case held.reassigning > 0: // A reassignment never completes if one of its target brokers is lost.
+		return fmt.Sprintf("%s already being reassigned; if that cannot complete, run `kvorum partitions cancel --topics %s`",
+			count(held.reassigning, "of its partitions is", "of its partitions are"), held.topic)
+	case held.canceled > 0:
+		return fmt.Sprintf("%s a move canceled in the last %s; `%s` ends the wait",
+			count(held.canceled, "of its partitions has had", "of its partitions have had"), duration(v.settings.pinMs()), resumeNowCommand)
 	}
 	return ""
 }
