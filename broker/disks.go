@@ -69,9 +69,9 @@ func (b *Broker) diskFaults() (d protocol.DiskFaults) {
 	return d
 }
 
-// diskProblems reports the stalled disks to health checks.
+// diskProblems reports the disks that are stalled, full or filling up to health checks.
 func (b *Broker) diskProblems() []problem.Problem {
-	all := b.cfg.Disk.Problems(b.cfg.Node.ID)
+	all := append(b.cfg.Disk.Problems(b.cfg.Node.ID), b.dirs.SpaceProblems(b.cfg.Node.ID)...)
 	for _, disk := range b.ownDisks {
 		all = append(all, disk.Problems(b.cfg.Node.ID)...)
 	}

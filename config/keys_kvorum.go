@@ -68,10 +68,10 @@ var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.background.scheduler.enable", Type: Boolean, Default: is("true"), Scopes: clusterWide, Effect: OnBroker,
 		Doc: "Whether a broker pauses uploads, remote reads, copies to replicas outside the ISR, log directory moves, compaction and requested scrubs for up " +
 			"to half of the time while they compete with producers. Explicit throttles and quotas apply in either case."},
-	{Name: "kvorum.disk.min.free.bytes", Type: Long, Default: is("67108864"), Valid: atLeast(0), Effect: OnController,
+	{Name: "kvorum.disk.min.free.bytes", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnController,
 		Doc: "Free disk space in a log directory below which a broker rejects client writes to that directory and a controller gives up leadership, until free " +
-			"space is 25% above the threshold. Capped at 1/32 of the disk. The threshold applies once the disk has also had enough space for the reserve. With 0, " +
-			"writes are accepted until the disk is full."},
+			"space is 25% above the threshold. With -1, it is the largest of 64 MiB, 0.1% of the disk, and 5 seconds of writes at the recent peak rate. Capped at " +
+			"1/32 of the disk. The threshold applies once the disk has also had enough space for the reserve. With 0, writes are accepted until the disk is full."},
 	{Name: "kvorum.disk.reserve.bytes", Type: Long, Default: is("33554432"), Valid: atLeast(0), Effect: OnController,
 		Doc: "Size of the kvorum-reserve file, which reserves disk space in each log directory. The file is released when the disk is full, so that metadata " +
 			"writes, deletions and retention can continue. Capped at 1/32 of the disk. It is allocated only from free space above kvorum.disk.min.free.bytes. 0 " +
@@ -81,12 +81,12 @@ var kvorumKeys = table(ScopeNode, []Key{
 			"disk is probed with a small write about every 5 seconds. 0 disables stall detection and the probe. An active controller whose fsync takes " +
 			"this long, or 4 seconds with 0, is replaced."},
 	{Name: "kvorum.topic.restore.window.ms", Type: Long, Default: is("86400000"), Valid: atLeast(0), Effect: OnBroker,
-		Doc: "How long a broker retains the data of a deleted topic for `kvorum topic restore`, as long as enough disk space is free " +
-			"(kvorum.topic.restore.min.free.percent). The default is one day. `kvorum topic purge` and `kvorum topic delete --purge` remove the data immediately. 0 " +
+		Doc: "How long a broker retains the data of a deleted topic for `kvorum topic restore`, unless the broker needs the disk space. " +
+			"The default is one day. `kvorum topic purge` and `kvorum topic delete --purge` remove the data immediately. 0 " +
 			"disables retention of deleted topics. Use the same value on every broker."},
-	{Name: "kvorum.topic.restore.min.free.percent", Type: Int, Default: is("20"), Valid: between(0, 100), Effect: OnBroker,
+	{Name: "kvorum.topic.restore.min.free.percent", Type: Int, Default: is("0"), Valid: between(0, 100), Effect: OnBroker,
 		Doc: "Percentage of a disk that must be free to retain deleted topics. Below it, the broker immediately purges the oldest ones. With 0, it purges them " +
-			"only when it would otherwise have to reject client writes."},
+			"only when client writes or the repair of a replica need the space."},
 	{Name: "kvorum.metrics.listener", Type: String, Default: is(""), Valid: addressValid{}, Effect: OnController,
 		Doc: "HTTP address (host:port, for example 127.0.0.1:9404) that serves /metrics for Prometheus, /health and /ready. Empty disables the HTTP listener. " +
 			"Unless kvorum.metrics.security.protocol is SSL, bind it to loopback or a private cluster network."},

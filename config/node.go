@@ -59,6 +59,7 @@ type Node struct {
 	Migration *Migration
 
 	// DiskMinFree and DiskReserve are the free space threshold and the reserved space for each log directory's disk, in bytes. Zero disables either one.
+	// A DiskMinFree of -1 follows the size and the write rate of the disk.
 	DiskMinFree, DiskReserve int64
 	// DiskStallTimeout is how long a write may be outstanding before its disk counts as stalled. 0 disables stall detection.
 	DiskStallTimeout time.Duration

@@ -64,13 +64,9 @@ func diskFinding(broker int32, d *kmsg.DescribeLogDirsResponseDir, limits disksp
 	if !disklimit.Low(d, limits) {
 		return nil
 	}
+	p := problem.BrokerLowOnSpace(broker, disklimit.DescribeFree(d), d.Dir)
 	return &Finding{
-		Of: OfBroker, Partitions: []string{},
-		Problem: fmt.Sprintf("broker %d is low on disk space: %s for log directory %s", broker, disklimit.DescribeFree(d), d.Dir),
-		Meaning: "the broker rejects produce requests, or will soon, and its follower replicas fall behind",
-		Remedy: "enlarge the disk or free up space: delete topics, records or other files, shorten retention, or reassign replicas; until then, move leadership " +
-			"to other brokers",
+		Kind: string(p.Kind), Of: OfBroker, Partitions: []string{}, Problem: p.Summary, Meaning: p.Impact, Remedy: p.Remedy, Brokers: p.Brokers,
 		Advice: []advice.Advice{{Step: advice.TrimTopics}, {Step: advice.MovePartitions}, {Step: advice.LeadElsewhere, Broker: broker}},
-		Kind:   string(problem.BrokerDiskLow),
 	}
 }

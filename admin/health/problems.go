@@ -103,7 +103,7 @@ func (h *Report) addReports(reports []nodeReport) {
 	}
 	for _, p := range problem.Merge(all) {
 		sameDisk := func(f Finding) bool { return f.Kind == string(p.Kind) && slices.Equal(f.Brokers, p.Brokers) }
-		if p.Kind == problem.ControllerDiskLow && slices.ContainsFunc(h.Findings, sameDisk) {
+		if (p.Kind == problem.ControllerDiskLow || p.Kind == problem.BrokerDiskLow) && slices.ContainsFunc(h.Findings, sameDisk) {
 			continue // Each measurement has other figures.
 		}
 		f := Finding{

@@ -176,7 +176,7 @@ func (p restorePolicy) checkDisk(broker int32, dir *kmsg.DescribeLogDirsResponse
 		return unknownForecast("log directory %s of broker %d is offline, or its free space is unknown", dir.Dir, broker), false
 	case dir.UsableBytes < dir.TotalBytes/100*percent:
 		return lostForecast("the disk of broker %d has %d%% free, less than %s=%d", broker, dir.UsableBytes*100/dir.TotalBytes, restoreMinFreeKey, percent), false
-	case disklimit.Low(dir, disklimit.Parse(limits)):
+	case disklimit.PurgesDeleted(dir, disklimit.Parse(limits)):
 		return unknownForecast("the disk of broker %d is nearly full", broker), false
 	}
 	return RestoreForecast{}, true

@@ -35,7 +35,7 @@ func (h *Handlers) loadOf(dirs []logdirs.DirectoryState) load.Report {
 	topics := positions[kafka.TopicID]{}
 	for dir, d := range dirs {
 		if d.UsableBytes > 0 { // Otherwise the disk could not be measured or accepts nothing.
-			d.UsableBytes = min(d.UsableBytes+d.DeletingBytes, d.TotalBytes)
+			d.UsableBytes = min(d.UsableBytes+d.ReclaimableBytes, d.TotalBytes)
 		}
 		report.Dirs = append(report.Dirs, load.Dir{
 			Path: d.Path, ID: d.ID, TotalBytes: d.TotalBytes, UsableBytes: d.UsableBytes, Offline: d.Err != nil, Cordoned: d.Cordoned,

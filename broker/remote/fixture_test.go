@@ -49,9 +49,8 @@ type fixture struct {
 	catalog *localCatalog
 	replica *testReplica
 	image   atomic.Pointer[image.Image]
-	// unconfirmed simulates the loss of the controllers, and free is the free space of the log directory.
+	// unconfirmed simulates the loss of the controllers.
 	unconfirmed atomic.Bool
-	free        atomic.Int64
 	// confirm replaces the response of the controller.
 	confirm atomic.Pointer[func() (nowMs int64, err error)]
 }
@@ -74,7 +73,6 @@ func withService(t *testing.T, test func(*fixture)) {
 		f.must(err)
 		defer f.replica.log.Close()
 		f.replica.leads.Store(true)
-		f.free.Store(1 << 40)
 		f.image.Store(image.Empty())
 		f.start()
 		defer func() { f.stop() }()
@@ -118,7 +116,9 @@ func (f *fixture) start() {
 			}
 			return []Replica{f.replica}
 		},
-		Disks:    func() []diskspace.Status { return []diskspace.Status{{Directory: "/data", Free: f.free.Load()}} },
+		Disks: func() []diskspace.Status {
+			return []diskspace.Status{{Directory: "/data", Free: 100_000, Growth: diskspace.Growth{Bytes: 1000, Period: time.Minute}}}
+		},
 		Interval: 30 * time.Second, RestoreWindow: restoreWindow, MaxCustomBytes: 128, CopyWindow: quota.DefaultWindow,
 		DeletedTopics: f.dirs.Values(sidecar.DeletedTieredTopics), Random: rand.Reader, Logger: slog.New(slog.DiscardHandler),
 	}, config.RemoteTuning{CopierThreads: 2, ExpirationThreads: 2})

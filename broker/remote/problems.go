@@ -22,9 +22,7 @@ const followerGrace = time.Minute
 
 // Problems reports what keeps tiered storage from working. It does not block.
 func (s *Service) Problems() []problem.Problem {
-	s.report.mu.Lock()
-	filling := "local retention deletes only segments that it finds in the bucket; " + s.report.fullIn.String()
-	s.report.mu.Unlock()
+	filling := "local retention deletes only segments that it finds in the bucket; " + describeFilling(s.cfg.Disks())
 	var all []problem.Problem
 	bucketErr := s.prober.err()
 	if bucketErr != nil {

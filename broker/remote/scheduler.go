@@ -36,7 +36,6 @@ type scheduler struct {
 	running [tasks.Kinds]int
 	tasks   sync.WaitGroup
 	ended   chan taskResult
-	disks   diskForecasts
 }
 
 // tracked is the scheduler's state for one partition.
@@ -82,7 +81,7 @@ type fingerprint struct {
 }
 
 func newScheduler(s *Service) *scheduler {
-	return &scheduler{Service: s, partitions: map[Replica]*tracked{}, ended: make(chan taskResult), disks: diskForecasts{byPath: map[string]*core.DiskForecast{}}}
+	return &scheduler{Service: s, partitions: map[Replica]*tracked{}, ended: make(chan taskResult)}
 }
 
 func (s *scheduler) run(ctx context.Context) {
@@ -99,7 +98,6 @@ func (s *scheduler) run(ctx context.Context) {
 			if s.rescan.Swap(false) || now.Sub(s.scannedAt) >= s.cfg.Interval {
 				s.scan(now)
 			}
-			s.forecastDisks(now)
 			confirmed := s.cfg.Confirmed()
 			for _, t := range s.partitions {
 				s.poll(t, confirmed, now)

@@ -53,12 +53,10 @@ func TestOutageIsReportedAndAddsNoRecords(t *testing.T) {
 		problem.RemoteStorageUnavailable: errOutage, problem.RemoteStorageDenied: fmt.Errorf("expired token: %w", bucket.ErrDenied),
 	} {
 		withService(t, func(f *fixture) {
-			f.free.Store(101_000)
 			f.expect(time.Second, 0)
 			f.store.inject(failing("", "", cause))
 			f.expect(probeInterval, 0)
 			f.produce(2, 10)
-			f.free.Store(100_000)
 			f.expect(time.Minute-probeInterval, 0)
 			if p := f.expectProblem(kind); !strings.Contains(p.Impact, "/data is full in about 100 minutes") || f.catalog.Version(orders) != 1 {
 				f.Fatalf("the impact is %q, and the catalog has version %d", p.Impact, f.catalog.Version(orders))

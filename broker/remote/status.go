@@ -76,8 +76,6 @@ type report struct {
 	mu         sync.Mutex
 	partitions map[*tracked]PartitionStatus
 	counts     map[string]Counts
-	// fullIn is the forecast for the log directory that fills up first.
-	fullIn diskForecast
 }
 
 func (r *report) set(t *tracked, status PartitionStatus) {

@@ -40,7 +40,7 @@ func TestCopyOfTheLeadersLogNeedsSpaceForAllOfIt(t *testing.T) {
 	p := w.replica(t)
 	needed := d.Status().NeedFree + w.leader.led("orders").Log().Size()
 	d.set(needed - 1)
-	if w.maybeRepair(t); w.repairs.backoffs[p] == nil || !strings.Contains(w.repairs.backoffs[p].why, "the copy needs") ||
+	if w.maybeRepair(t); w.repairs.backoffs[p] == nil || !strings.Contains(w.repairs.backoffs[p].why, "not enough disk space") ||
 		w.follower.dirs.Moves.Repairing(p.name) {
 		t.Fatalf("the copy has started although it does not fit: %+v", w.repairs.backoffs[p])
 	}

@@ -6,103 +6,19 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/compaction"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/producer"
-	"kvorum/broker/storage/tier"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
-	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
 )
 
 // ErrRewriteAborted is returned by a compaction or a shortening that was canceled or whose segments were removed concurrently. The segments that it was
 // working on are unchanged.
 var ErrRewriteAborted = errors.New("compaction aborted")
-
-// DirtyRange is the part of a log that a compaction would process (LogToClean).
-type DirtyRange struct {
-	First kafka.Offset // first dirty offset
-	End   kafka.Offset // base offset of the first uncleanable segment
-	// CleanBytes is the size before First, and DirtyBytes is the size between First and End.
-	CleanBytes, DirtyBytes int64
-	// ClockLagMs is how far the time of the compaction may be behind. It extends new delete horizons, which a correct clock will judge.
-	ClockLagMs int64
-	// overdue is true if a dirty record is older than max.compaction.lag.ms.
-	overdue bool
-}
-
-// Ratio returns the dirty ratio of the log.
-func (r DirtyRange) Ratio() float64 {
-	if r.CleanBytes+r.DirtyBytes == 0 {
-		return 0
-	}
-	return float64(r.DirtyBytes) / float64(r.CleanBytes+r.DirtyBytes)
-}
-
-// Due reports whether the log should be compacted now.
-func (r DirtyRange) Due(c LogConfig) bool {
-	return r.DirtyBytes > 0 && (r.overdue || r.Ratio() > c.MinCleanableDirtyRatio)
-}
-
-// DirtyRange returns the range to compact (LogCleanerManager.cleanableOffsets). checkpoint is the offset that the previous round reached, or NoOffset. The
-// range excludes the active segment, unstable records, and everything from the first segment that has a record younger than min.compaction.lag.ms.
-func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, error) {
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	all, c := *l.segments.Load(), l.Config()
-	r := DirtyRange{First: checkpoint}
-	if start := l.LogStart(); r.First < start || r.First > l.LogEnd() {
-		r.First = start
-	}
-	if s := l.tiering.State(); s != tier.Local && s != tier.Entering { // The log is tiered, and its config may be out of date.
-		return r, nil
-	}
-	closed := all[:len(all)-1]
-	limit := min(l.LastStable(), all[len(all)-1].base)
-	oldest := int64(math.MaxInt64)
-	for _, s := range closed[max(floor(closed, r.First), 0):] {
-		if c.MinCompactionLagMs > 0 {
-			t, err := l.lastWritten(s)
-			if err != nil {
-				return r, err
-			}
-			if t > nowMs-c.MinCompactionLagMs {
-				limit = min(limit, s.base)
-			}
-		}
-		if s.size.Load() == 0 {
-			continue
-		}
-		t, err := l.firstWritten(s)
-		if err != nil {
-			return r, err
-		}
-		if t > 0 {
-			oldest = min(oldest, t)
-		}
-	}
-	r.overdue = oldest < nowMs-max(c.MaxCompactionLagMs, 0)
-	limit = max(limit, r.First)
-	r.End = all[len(all)-1].base
-	for i, s := range closed {
-		if next := all[i+1].base; next > limit {
-			r.End = s.base
-			break
-		}
-		if s.base < r.First {
-			r.CleanBytes += s.size.Load()
-		} else {
-			r.DirtyBytes += s.size.Load()
-		}
-	}
-	if r.End < r.First { // The range lies within one segment, so there is nothing to do.
-		r.DirtyBytes, r.overdue = 0, false
-	}
-	return r, nil
-}
 
 // Throttle is called with the number of bytes that a compaction reads or writes, and may delay it. An error aborts the compaction.
 type Throttle func(ctx context.Context, bytes int) error
@@ -117,11 +33,17 @@ type cleaning struct {
 	throttle    Throttle
 	truncations int64        // Log.truncations at the start of the round
 	end         kafka.Offset // end of the offset map, or 0 for a shortening
+	// space is the reservation for the segment that is being written.
+	space *diskspace.Reservation
+	// replaced lists the files of the replaced segments that have not been deleted yet.
+	replaced []string
 }
 
 // Compact compacts the log up to the end of a dirty range (Cleaner.doClean). For each key it keeps the last record, at its original offset. It returns
 // the offset up to which the log is now compacted, which is earlier than r.End if the keys do not fit in the offset map. It also returns the files of
 // the replaced segments, even on error, and the caller deletes them later. The caller must not run two calls of Compact or Shorten concurrently.
+//
+// Compact works in steps that fit on the disk. It returns ErrNoSpace if even the smallest step does not.
 func (l *Log) Compact(ctx context.Context, r DirtyRange, o CleanerOptions, throttle Throttle, nowMs int64) (kafka.Offset, []string, error) {
 	c := &cleaning{l: l, nowMs: nowMs, r: r, o: o, throttle: throttle}
 	end, replaced, err := c.clean(ctx)
@@ -149,17 +71,19 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 			c.l.options.Partition, end, c.o.share())
 	}
 	c.end = end
-	var replaced []string
 	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs, End: c.r.End, Active: c.producers()}
 	f.Transactions, f.ClockLagMs = compaction.NewTransactions(), c.r.ClockLagMs
-	for _, group := range c.groups(end) {
-		paths, err := c.cleanGroup(ctx, f, group)
-		replaced = append(replaced, paths...)
-		if err != nil {
-			return 0, replaced, err
+	for from := c.l.FirstSegmentBase(); from < min(end, c.r.End); {
+		group, next, err := c.nextGroup(ctx, from)
+		if err == nil {
+			err = c.cleanGroup(ctx, f, group)
 		}
+		if err != nil {
+			return 0, c.replaced, err
+		}
+		from = next
 	}
-	return end, replaced, nil
+	return end, c.replaced, nil
 }
 
 func (c *cleaning) producers() map[kafka.ProducerID]producer.Entry {
@@ -182,7 +106,7 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *compaction.OffsetMap) 
 	all := *c.l.segments.Load()
 	for i := max(floor(all, c.r.First), 0); i < len(all)-1 && all[i].base < c.r.End; i++ {
 		full := false
-		err := c.read(ctx, all[i], 0, func(v batch.View) (bool, error) {
+		err := c.read(ctx, all[i], all[i].start(), func(v batch.View) (bool, error) {
 			discardable, err := transactions.Read(v)
 			if err != nil || v.EndOffset() <= c.r.First {
 				return err == nil, err
@@ -203,9 +127,9 @@ func (c *cleaning) readKeys(ctx context.Context, offsets *compaction.OffsetMap) 
 	return nil
 }
 
-// read verifies the batches of a segment from a position on, and calls each for them until it returns false.
-func (c *cleaning) read(ctx context.Context, s *segment, position int64, each func(batch.View) (bool, error)) error {
-	if err := s.corruptionFrom(position); err != nil {
+// read verifies the batches of a segment after a boundary, and calls each for them until it returns false.
+func (c *cleaning) read(ctx context.Context, s *segment, from batchscan.Cursor, each func(batch.View) (bool, error)) error {
+	if err := s.corruptionFrom(from.Position); err != nil {
 		return err
 	}
 	f, err := s.log.Acquire()
@@ -214,9 +138,9 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 	}
 	defer s.log.Release()
 	state := c.l.lockedStateOf(s)
-	w := batchscan.Walk(c.l.gaps.describe(s, f, state.bytes, state.end), batchscan.Cursor{Position: position, Offset: s.base})
+	w := batchscan.Walk(c.l.gaps.describe(s, f, state.bytes, state.end), from)
 	defer w.Release()
-	for paid := position; w.Position < w.Size; {
+	for paid := from.Position; w.Position < w.Size; {
 		if w.Position >= paid {
 			n := min(w.Position+int64(c.o.buffer()), w.Size) - paid
 			if paid += n; ctx.Err() != nil || c.throttle(ctx, int(n)) != nil {
@@ -239,52 +163,88 @@ func (c *cleaning) read(ctx context.Context, s *segment, position int64, each fu
 	return c.l.gaps.checkRead(s, w.Offset, state.end)
 }
 
-// groups divides the segments before end into groups that each become one segment. No group exceeds the size limits of a segment
-// (Cleaner.groupSegmentsBySize).
-func (c *cleaning) groups(end kafka.Offset) [][]*segment {
-	all, config := *c.l.segments.Load(), c.l.Config()
-	var groups [][]*segment
-	var bytes, offsets, times int64
-	for i, s := range all[:len(all)-1] {
-		if s.base >= min(end, c.r.End) {
-			break
-		}
-		size, o, t := s.size.Load(), s.offsets.Bytes(), s.times.Bytes()
-		last := len(groups) - 1
-		if last >= 0 && bytes+size <= config.SegmentBytes && offsets+o <= config.IndexBytes && times+t <= config.IndexBytes &&
-			all[i+1].base-1-groups[last][0].base <= math.MaxInt32 {
-			groups[last] = append(groups[last], s)
-			bytes, offsets, times = bytes+size, offsets+o, times+t
-		} else {
-			groups = append(groups, []*segment{s})
-			bytes, offsets, times = size, o, t
-		}
+// start returns the boundary before the first batch.
+func (s *segment) start() batchscan.Cursor { return batchscan.Cursor{Offset: s.base} }
+
+// step returns how many bytes the next segment may have. If that is less than wanted, it first deletes the files that the round has replaced.
+func (c *cleaning) step(wanted int64) int64 {
+	disk := c.l.options.Disk
+	if step := disk.Step(); step >= wanted || len(c.replaced) == 0 {
+		return step
 	}
-	return groups
+	c.replaced = slices.DeleteFunc(c.replaced, func(path string) bool { return c.l.dir.FS.Remove(path) == nil }) // The caller retries the others.
+	return disk.Step()
 }
 
-// cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
-func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) ([]string, error) {
-	l := c.l
-	cleaned, err := createSegment(l.dir, group[0].base, logfile.Cleaned, c.nowMs)
+// nextGroup returns the segments from a base offset on that become one segment, and the offset after them. A group exceeds neither the size limits of a
+// segment (Cleaner.groupSegmentsBySize) nor one step.
+func (c *cleaning) nextGroup(ctx context.Context, from kafka.Offset) (group []*segment, next kafka.Offset, err error) {
+	first, config := c.l.segmentAt(from), c.l.Config()
+	if first.base != from || first == c.l.active() {
+		return nil, 0, ErrRewriteAborted
+	}
+	if first, err = c.fit(ctx, first, 0); err != nil {
+		return nil, 0, err
+	}
+	all := *c.l.segments.Load()
+	at := slices.Index(all, first)
+	if at < 0 || at == len(all)-1 {
+		return nil, 0, ErrRewriteAborted
+	}
+	limit := min(config.SegmentBytes, c.step(min(config.SegmentBytes, sizeOf(all[at:len(all)-1]))))
+	var bytes, offsets, times int64
+	for i, s := range all[at : len(all)-1] {
+		end := all[at+i+1].base
+		bytes += s.size.Load()
+		offsets += s.offsets.Bytes()
+		times += s.times.Bytes()
+		if i > 0 && (s.base >= min(c.end, c.r.End) || bytes > limit || max(offsets, times) > config.IndexBytes || end-1-from > math.MaxInt32) {
+			break
+		}
+		group, next = append(group, s), end
+	}
+	return group, next, nil
+}
+
+// rewrite reserves the disk space for a group of segments without its first bytes, and creates the .cleaned files of a segment with a base offset. It makes
+// them durable once fill has written the batches, and removes them after an error.
+func (c *cleaning) rewrite(base kafka.Offset, group []*segment, skipped int64, fill func(*segment) error) (_ *segment, err error) {
+	if c.space, err = c.l.options.Disk.Reserve(diskspace.Reclaim, sizeOf(group)-skipped); err != nil {
+		return nil, err
+	}
+	defer c.space.Release()
+	s, err := createSegment(c.l.dir, base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
 	}
-	f.PurgeLimit, f.PurgedEnd = l.deletions.purgeLimit(), 0
-	f.Transactions.Ended = func(a AbortedTransaction) error { return cleaned.aborted.Add(a) }
-	for _, s := range group {
-		if err = c.cleanSegment(ctx, f, s, cleaned); err != nil {
-			break
-		}
-	}
-	if err == nil {
-		err = errors.Join(cleaned.indexLastBatch(), cleaned.finish())
+	if err = fill(s); err == nil {
+		err = errors.Join(s.indexLastBatch(), s.finish())
 	}
 	if err != nil {
-		return nil, errors.Join(err, cleaned.remove())
+		return nil, errors.Join(err, s.remove())
 	}
-	cleaned.modified, cleaned.createdMs = group[len(group)-1].modified, group[len(group)-1].createdMs
-	return c.swap(cleaned, group, f.PurgedEnd)
+	s.modified, s.createdMs = group[len(group)-1].modified, group[len(group)-1].createdMs
+	return s, nil
+}
+
+// cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
+func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) error {
+	f.PurgeLimit, f.PurgedEnd = c.l.deletions.purgeLimit(), 0
+	cleaned, err := c.rewrite(group[0].base, group, 0, func(to *segment) error {
+		f.Transactions.Ended = to.aborted.Add
+		for _, s := range group {
+			if err := c.cleanSegment(ctx, f, s, to); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	paths, err := c.swap(cleaned, group, f.PurgedEnd)
+	c.replaced = append(c.replaced, paths...)
+	return err
 }
 
 // cleanSegment appends the surviving records of segment s to segment to.
@@ -294,12 +254,12 @@ func (c *cleaning) cleanSegment(ctx context.Context, f *compaction.Filter, s, to
 		return err
 	}
 	f.Transactions.Expect(aborted)
-	return c.copy(ctx, s, 0, to, f.Append)
+	return c.copy(ctx, s, s.start(), to, f.Append)
 }
 
-// copy appends what filter retains of the batches of segment s, starting at position, to segment to.
-func (c *cleaning) copy(ctx context.Context, s *segment, position int64, to *segment, filter func([]byte, batch.View) ([]byte, error)) error {
-	err := c.read(ctx, s, position, func(v batch.View) (_ bool, err error) {
+// copy appends what filter retains of the batches of segment s after a boundary to segment to.
+func (c *cleaning) copy(ctx context.Context, s *segment, from batchscan.Cursor, to *segment, filter func([]byte, batch.View) ([]byte, error)) error {
+	err := c.read(ctx, s, from, func(v batch.View) (_ bool, err error) {
 		if c.out, err = filter(c.out, v); err != nil {
 			return false, fmt.Errorf("batch at offset %d: %w", v.BaseOffset(), err)
 		}
@@ -326,6 +286,7 @@ func (c *cleaning) write(ctx context.Context, to *segment) error {
 		return err
 	}
 	to.size.Add(int64(len(c.out)))
+	c.space.Wrote(int64(len(c.out)))
 	c.out = c.out[:0]
 	return nil
 }
@@ -353,144 +314,5 @@ func (s *segment) finish() error {
 		return err
 	}
 	s.synced.Store(s.size.Load())
-	return nil
-}
-
-// swap replaces a group of segments with the compacted segment (UnifiedLog.replaceSegments) and returns the .deleted files. It first renames the new
-// files to .swap and makes those names durable. Only then does it rename the old files to .deleted and remove the .swap suffix. Open discards
-// .cleaned files and lets .swap files replace the segments in their offset range, so a crash leaves either all of the old data or all of the new
-// data. purgedEnd is above every tombstone and marker that the new segment lacks, or 0 if it lacks none.
-func (c *cleaning) swap(cleaned *segment, group []*segment, purgedEnd kafka.Offset) (paths []string, err error) {
-	l := c.l
-	l.flushing.Lock()
-	defer l.flushing.Unlock()
-	if err := l.dir.releaseWAL(); err != nil {
-		return nil, errors.Join(err, cleaned.remove())
-	}
-	if purgedEnd > 0 {
-		defer func() { err = errors.Join(err, c.completePurge()) }()
-	}
-	if err := c.beginPurge(purgedEnd); err != nil {
-		return nil, errors.Join(err, cleaned.remove())
-	}
-	defer l.derived.abandonReplacement()
-	if err := l.derived.beginReplacement(cleaned, l.lockedStateOf(group[len(group)-1]).end); err != nil {
-		if vfs.SyncFailed(err) {
-			err = l.fail(err)
-		}
-		return nil, errors.Join(err, cleaned.remove())
-	}
-	if err := cleaned.renameFrom(logfile.Cleaned, logfile.Swap); err != nil {
-		return nil, errors.Join(err, cleaned.remove())
-	}
-	if err := l.dir.Sync(); err != nil {
-		return nil, l.fail(err)
-	}
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	all := *l.segments.Load()
-	at := slices.Index(all, group[0])
-	if l.check() != nil || l.truncations.Load() != c.truncations || at < 0 || len(all) < at+len(group) || !slices.Equal(all[at:at+len(group)], group) {
-		// The segments were truncated or deleted. Remove the new files before anything else can fail, or the next Open would replace the current segments
-		// with the .swap files.
-		if err := errors.Join(cleaned.remove(), l.dir.Sync()); err != nil {
-			return nil, l.fail(err)
-		}
-		return nil, ErrRewriteAborted
-	}
-	next := slices.Concat(all[:at], []*segment{cleaned}, all[at+len(group):])
-	l.segments.Store(&next)
-	paths, err = markDeleted(group)
-	if err == nil {
-		err = cleaned.renameFrom(logfile.Swap, "")
-	}
-	if err == nil {
-		err = l.dir.Sync()
-	}
-	if err == nil {
-		err = errors.Join(l.snapshots.drop(cleaned.base+1, next[at+1].base), l.derived.endReplacement())
-	}
-	if err != nil {
-		return paths, l.fail(fmt.Errorf("swap in compacted segment: %w", err))
-	}
-	return paths, nil
-}
-
-// beginPurge durably records a purge, the end of the compaction and the end of its gaps before the swap can take effect. l.flushing must be held.
-func (c *cleaning) beginPurge(end kafka.Offset) error {
-	l := c.l
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	// A replica may have started to catch up while the segments were rewritten.
-	if l.check() != nil || l.truncations.Load() != c.truncations || end > l.deletions.purgeLimit() {
-		return ErrRewriteAborted
-	}
-	purge := l.deletions.current().Purge
-	switch {
-	case end > 0:
-		purge = purge.Begin(end)
-	case c.r.End == 0: // A shortening must work on a full disk.
-		return nil
-	case purge.ID == 0:
-		purge = purge.Complete(0, l.deletions.purgeSalt(c.nowMs))
-	}
-	s := l.deletions.current()
-	s.Purge, s.Compaction = purge, s.Compaction.Extend(c.end, l.epochs.At(c.end-1))
-	err := errors.Join(l.deletions.store(s), l.gaps.explain(c.r.End))
-	if vfs.SyncFailed(err) {
-		return l.fail(err)
-	}
-	return err
-}
-
-// completePurge ends the purge that beginPurge has recorded, whether or not the swap took place. l.flushing must be held.
-func (c *cleaning) completePurge() error {
-	l := c.l
-	l.appending.Lock()
-	defer l.appending.Unlock()
-	s := l.deletions.current()
-	if l.check() != nil || s.Purge.ID != 0 {
-		return nil
-	}
-	s.Purge = s.Purge.Complete(0, l.deletions.purgeSalt(c.nowMs))
-	if err := l.deletions.change(s); err != nil {
-		return l.fail(err)
-	}
-	return nil
-}
-
-// markDeleted renames the files of segments that were removed from the log to .deleted, closes them, and returns the new paths. A reader that holds a
-// file can continue until it releases the file. The oldest segments are renamed first, so that a crash leaves no gap.
-func markDeleted(segments []*segment) ([]string, error) {
-	var paths []string
-	for _, s := range segments {
-		for _, h := range s.files() {
-			if err := h.Rename(h.Name() + logfile.Deleted); err == nil {
-				paths = append(paths, h.Name())
-			} else if !errors.Is(err, errNotExist) {
-				return paths, err
-			}
-		}
-		if err := s.invalidate(); err != nil {
-			return paths, err
-		}
-	}
-	return paths, nil
-}
-
-// renameFrom replaces the suffix from with the suffix to on all files of the segment. A segment without aborted transactions has no transaction index
-// file, so only the recorded path of that index changes.
-func (s *segment) renameFrom(from, to string) error {
-	for _, h := range s.files() {
-		path := strings.TrimSuffix(h.Name(), from) + to
-		err := h.Rename(path)
-		if errors.Is(err, errNotExist) && h == s.aborted.File() {
-			h.SetName(path)
-			continue
-		}
-		if err != nil {
-			return err
-		}
-	}
 	return nil
 }

@@ -43,6 +43,8 @@ type compacted struct {
 	cleaned kafka.Offset
 	nowMs   int64
 	io      int64 // CleanerOptions.IOMemory
+	// throttle observes the progress of a compaction. It may be nil.
+	throttle func()
 }
 
 func (c *compacted) append(t testing.TB, b *batch.Builder, id kafka.ProducerID, add []record) {
@@ -98,7 +100,13 @@ func (c *compacted) clean(t testing.TB, memory int64) {
 		return
 	}
 	round := &cleaning{
-		l: c.l, nowMs: c.nowMs, r: r, o: CleanerOptions{KeyMemory: memory, IOMemory: c.io}, throttle: func(context.Context, int) error { return nil },
+		l: c.l, nowMs: c.nowMs, r: r, o: CleanerOptions{KeyMemory: memory, IOMemory: c.io},
+		throttle: func(context.Context, int) error {
+			if c.throttle != nil {
+				c.throttle()
+			}
+			return nil
+		},
 	}
 	end, _, err := round.clean(context.Background())
 	if err != nil {
@@ -210,7 +218,7 @@ func TestCompactionAgainstTheOracle(t *testing.T) {
 		c.io = rapid.SampledFrom([]int64{0, 1}).Draw(rt, "io memory")
 		for range rapid.IntRange(1, 50).Draw(rt, "steps") {
 			c.nowMs += rapid.SampledFrom([]int64{0, 1, 100, 500, 1000}).Draw(rt, "pause")
-			switch rapid.IntRange(0, 9).Draw(rt, "kind") {
+			switch rapid.IntRange(0, 10).Draw(rt, "kind") {
 			case 0, 1:
 				if err := c.l.Roll(c.nowMs); err != nil {
 					rt.Fatal(err)
@@ -221,6 +229,10 @@ func TestCompactionAgainstTheOracle(t *testing.T) {
 				c.end(t, kafka.ProducerID(rapid.IntRange(2, 3).Draw(rt, "who")), rapid.Bool().Draw(rt, "commit"))
 			case 4:
 				c.reopen(t)
+			case 5: // The steps hold about two batches.
+				c.l.options.Disk = diskWith(t, func() int64 { return 600 })
+				c.clean(t, 1<<20)
+				c.l.options.Disk = nil
 			default:
 				id := kafka.ProducerID(rapid.IntRange(-1, 3).Draw(rt, "producer"))
 				if id >= 2 && c.open[id] == nil {
@@ -363,16 +375,17 @@ func TestDirtyRange(t *testing.T) {
 		want    DirtyRange
 		due     bool
 	}{
-		"all":                          {nil, 4, -1, DirtyRange{0, 4, 0, 4 * size, 0, false}, true},
-		"half dirty, at the threshold": {nil, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, false}, false},
-		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, false},
-			true},
-		"nothing is committed":                 {nil, 0, -1, DirtyRange{0, 0, 0, 0, 0, false}, false},
-		"partly committed":                     {nil, 3, -1, DirtyRange{0, 3, 0, 3 * size, 0, false}, true},
-		"within min.compaction.lag.ms":         {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, DirtyRange{0, 2, 0, 2 * size, 0, false}, true},
-		"past max.compaction.lag.ms":           {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2, DirtyRange{2, 4, 2 * size, 2 * size, 0, true}, true},
-		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, DirtyRange{4, 4, 4 * size, 0, 0, false}, false},
-		"checkpoint beyond the log end":        {nil, 4, 99, DirtyRange{0, 4, 0, 4 * size, 0, false}, true},
+		"all":                          {nil, 4, -1, DirtyRange{End: 4, DirtyBytes: 4 * size}, true},
+		"half dirty, at the threshold": {nil, 4, 2, DirtyRange{First: 2, End: 4, CleanBytes: 2 * size, DirtyBytes: 2 * size}, false},
+		"half dirty, above the threshold": {func(c *LogConfig) { c.MinCleanableDirtyRatio = 0.4 }, 4, 2,
+			DirtyRange{First: 2, End: 4, CleanBytes: 2 * size, DirtyBytes: 2 * size}, true},
+		"nothing is committed":         {nil, 0, -1, DirtyRange{}, false},
+		"partly committed":             {nil, 3, -1, DirtyRange{End: 3, DirtyBytes: 3 * size}, true},
+		"within min.compaction.lag.ms": {func(c *LogConfig) { c.MinCompactionLagMs = 1500 }, 4, -1, DirtyRange{End: 2, DirtyBytes: 2 * size}, true},
+		"past max.compaction.lag.ms": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 2,
+			DirtyRange{First: 2, End: 4, CleanBytes: 2 * size, DirtyBytes: 2 * size, overdue: true}, true},
+		"past max.compaction.lag.ms but clean": {func(c *LogConfig) { c.MaxCompactionLagMs = 500 }, 4, 4, DirtyRange{First: 4, End: 4, CleanBytes: 4 * size}, false},
+		"checkpoint beyond the log end":        {nil, 4, 99, DirtyRange{End: 4, DirtyBytes: 4 * size}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			changed := config

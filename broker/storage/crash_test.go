@@ -33,6 +33,8 @@ type crashSim struct {
 
 	images, lossy int
 	busy          bool
+	// recovered makes further checks on the log of each image. It may be nil.
+	recovered func(name string, l *Log)
 }
 
 const crashDir = "/data/orders-3"
@@ -91,6 +93,9 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 		t.Fatalf("%s: %v", name, err)
 	}
 	wantNoFalseAlarm(t, name, l)
+	if x.recovered != nil {
+		x.recovered(name, l)
+	}
 	var data []byte
 	if l.LogEnd() > l.LogStart() {
 		data = storagetest.ReadAll(t, l, 8000)

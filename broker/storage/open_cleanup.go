@@ -38,7 +38,7 @@ func (l *loader) completeInterruptedOps() ([]string, error) {
 	if names, err = l.finishRetention(names); err != nil {
 		return nil, err
 	}
-	if err := l.finishSwap(names, swaps); err != nil {
+	if err := errors.Join(l.finishSwap(names, swaps), l.finishSplit(names)); err != nil {
 		return nil, err
 	}
 	if names, err = l.list(); err != nil {

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
 	"kvorum/protocol/batch"
@@ -21,9 +22,11 @@ import (
 // and transaction marker that the patches may lack, or 0.
 func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowMs int64) error {
 	l := r.l
-	if !fitsCopy(r.old.bytes+r.spooled, l.options.Disk) {
-		return fmt.Errorf("write a copy of %s: %w", r.old.log.Name(), ErrNoSpace)
+	space, err := l.options.Disk.Reserve(diskspace.Reclaim, r.old.bytes+r.spooled)
+	if err != nil {
+		return fmt.Errorf("write a copy of %s: %w", r.old.log.Name(), err)
 	}
+	defer space.Release()
 	if err := l.Flush(); err != nil { // Neither a roll marker nor the write-ahead log may refer to the old file.
 		return err
 	}
@@ -34,7 +37,7 @@ func (r *SegmentRepair) Commit(ctx context.Context, purgedEnd kafka.Offset, nowM
 	if err != nil {
 		return err
 	}
-	if err = r.write(ctx, s); err == nil {
+	if err = r.write(ctx, s, space); err == nil {
 		err = r.verify(ctx, s)
 	}
 	if err == nil {
@@ -61,7 +64,7 @@ func (r *SegmentRepair) explainGaps() error {
 }
 
 // write writes the new segment file.
-func (r *SegmentRepair) write(ctx context.Context, s *segment) error {
+func (r *SegmentRepair) write(ctx context.Context, s *segment, space *diskspace.Reservation) error {
 	var parts []byteRange
 	var position, written int64
 	for _, p := range r.Patches {
@@ -89,6 +92,7 @@ func (r *SegmentRepair) write(ctx context.Context, s *segment) error {
 			}
 			s.log.Appended(at, len(data))
 			s.size.Add(int64(len(data)))
+			space.Wrote(int64(len(data)))
 		}
 	}
 	if s.size.Load() > math.MaxInt32 {

@@ -7,12 +7,10 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage/internal/batchscan"
 	"kvorum/broker/storage/internal/index"
-	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
-	"kvorum/protocol/batch"
 )
 
-// Retention and DeleteRecords remove only entire segments, and most logs in a small or quiet cluster have just one. On a disk that is low on space,
+// Retention and DeleteRecords remove only entire segments, and most logs in a small or quiet cluster have just one. On a disk that needs space,
 // the first segment of a log is therefore shortened. The part to keep is copied to a new segment with the same base offset, which replaces the
 // original in the same way as a compacted segment (see swap). The remaining batches keep their offsets and bytes, so the replicas do not diverge,
 // regardless of which disks are low on space.
@@ -142,44 +140,26 @@ func (l *Log) PrepareShorten(x Excess, permit deletion.Permit) (Excess, error) {
 // PrepareShorten and Shorten, the caller must flush the log and durably checkpoint its log start offset and its recovery point.
 func (l *Log) Shorten(ctx context.Context, x Excess, nowMs int64) ([]string, error) {
 	c := &cleaning{l: l, nowMs: nowMs, truncations: x.truncations, throttle: func(ctx context.Context, _ int) error { return ctx.Err() }}
-	return c.shorten(ctx, x)
+	paths, err := c.shorten(ctx, x)
+	return paths, abortedIfGone(err)
 }
 
-func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
-	l, s := c.l, x.segment
-	all := *l.segments.Load()
-	if len(all) < 2 || all[0] != s {
+func (c *cleaning) shorten(ctx context.Context, x Excess) (_ []string, err error) {
+	if all := *c.l.segments.Load(); len(all) < 2 || all[0] != x.segment {
 		return nil, ErrRewriteAborted
 	}
 	if x.Rest == 0 {
-		return l.dropShortened(x)
+		return c.l.dropShortened(x)
 	}
-	inherited := s.aborted.Inherited.Load()
-	aborted, err := l.AbortedTransactions(x.start, all[1].base)
+	s, err := c.fit(ctx, x.segment, x.Bytes)
 	if err != nil {
 		return nil, err
 	}
-	short, err := createSegment(l.dir, s.base, logfile.Cleaned, c.nowMs)
+	short, err := c.copySuffix(ctx, s, batchscan.Cursor{Position: x.Bytes, Offset: x.start}, s.base)
 	if err != nil {
 		return nil, err
 	}
-	short.aborted.Inherited.Store(inherited)
-	for _, a := range aborted {
-		if a.Last < all[1].base && err == nil {
-			err = short.aborted.Add(a)
-		}
-	}
-	if err == nil {
-		err = c.copy(ctx, s, x.Bytes, short, func(out []byte, v batch.View) ([]byte, error) { return append(out, v...), nil })
-	}
-	if err == nil {
-		err = short.finish()
-	}
-	if err != nil {
-		return nil, errors.Join(err, short.remove())
-	}
-	short.modified, short.createdMs = s.modified, s.createdMs
-	return c.swap(short, all[:1], 0)
+	return c.swap(short, []*segment{s}, 0)
 }
 
 // dropShortened removes a first segment of which nothing remains.

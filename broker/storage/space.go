@@ -1,17 +1,15 @@
 package storage
 
 import (
-	"errors"
-
 	"kvorum/broker/storage/wal"
 	"kvorum/internal/diskspace"
 )
 
 // As a disk fills up, writers are rejected in stages, least essential first:
 //
-//	enough  All writes are accepted.
-//	low     Produce requests and moves into the directory are rejected. Pending
-//	        deletions run immediately, and retention is checked more often.
+//	enough  All writes are accepted. Moves and repair copies stop a little above
+//	        the threshold, so that they never cause the next stage.
+//	low     Produce requests are rejected.
 //	full    Follower appends are also rejected. The followers fall behind, leave
 //	        the ISR, and catch up once there is space. The reserve is released
 //	        for checkpoints, deletions and coordinator records, which include
@@ -38,8 +36,10 @@ const coordinatorMinFree = 1 << 20
 // hasSpace reports whether w may write to a disk with status s.
 func hasSpace(w Writer, s diskspace.Status) bool {
 	switch w {
-	case Clients, Moves:
+	case Clients:
 		return s.State == diskspace.Enough
+	case Moves:
+		return s.State == diskspace.Enough && s.Available() >= s.NeedFree
 	case Followers:
 		return s.State != diskspace.Full
 	default:
@@ -55,19 +55,5 @@ func (l *Log) HasSpaceFor(w Writer, bytes int) bool {
 	return l.options.Disk == nil || hasSpace(w, l.options.Disk.RecordWrite(int64(bytes)))
 }
 
-// smallCopyBytes is the largest copy that is written on a disk that is low on space but not full. It is a few fetch responses, which a follower may still
-// write to such a disk.
-const smallCopyBytes = 4 << 20
-
 // ErrNoSpace is returned if a log directory does not have the disk space for a copy.
-var ErrNoSpace = errors.New("not enough disk space")
-
-// fitsCopy reports whether a copy may be written to a disk, which may be nil. A large copy must not make the broker reject produce requests for its other
-// partitions.
-func fitsCopy(bytes int64, disk *diskspace.Disk) bool {
-	if disk == nil {
-		return true
-	}
-	s := disk.Refresh()
-	return hasSpace(Followers, s) && (bytes <= smallCopyBytes || s.Free-bytes >= s.NeedFree)
-}
+var ErrNoSpace = diskspace.ErrNoSpace

@@ -43,8 +43,10 @@ func (t Tail) Bytes() (n int64) {
 	return n
 }
 
-// Fits reports whether the log directory has enough disk space for a copy.
-func (t Tail) Fits() bool { return fitsCopy(t.Bytes(), t.disk) }
+// Reserve reserves the disk space for a copy in the log directory, or returns ErrNoSpace.
+func (t Tail) Reserve() (*diskspace.Reservation, error) {
+	return t.disk.Reserve(diskspace.Preserve, t.Bytes())
+}
 
 // zeros is an endless reader of zero bytes.
 type zeros struct{}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// PollInterval is how often Run measures the disk when space is tight. At 300 MB/s, the throughput of one disk, the default limit cannot be used up between
-	// two measurements.
+	// PollInterval is how often Run measures the disk when space is tight. At 300 MB/s, the throughput of one disk, the smallest automatic threshold cannot be
+	// used up between two measurements.
 	PollInterval = 200 * time.Millisecond
 	// maxPollInterval is the longest time between two measurements.
 	maxPollInterval = 5 * time.Second
@@ -44,7 +44,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Disk monitors the file system of one directory and manages its reserve file. It is safe for concurrent use.
+// Disk monitors the file system of one directory, and manages its reserve file and its reservations. It is safe for concurrent use.
 type Disk struct {
 	dir string
 	o   Options
@@ -52,6 +52,9 @@ type Disk struct {
 	// spent is the number of bytes that writers have reported since the last measurement. writeFailed is set if a write has run out of space since then.
 	spent       atomic.Int64
 	writeFailed atomic.Bool
+	// reserved is the sum of the reservations that have not been written yet. granting serializes new ones, and is acquired before mu.
+	reserved atomic.Int64
+	granting sync.Mutex
 	// wake (capacity 1) makes Run measure soon. changed is closed and replaced when the state changes.
 	wake    chan struct{}
 	changed atomic.Pointer[chan struct{}]
@@ -65,6 +68,9 @@ type Disk struct {
 	state         State      // state based on free bytes
 	files         State      // state based on free inodes
 	reserve       reserve
+	rate          writeRate
+	history       freeHistory
+	wanted        demand
 	lastWarning   time.Time     // when the last warning was logged
 	problemLogged bool          // whether the current problem has been logged
 	retry         time.Time     // when to retry growing the reserve after an error
@@ -91,6 +97,14 @@ type Status struct {
 	FreeFiles int64 `json:"free_files,omitempty"`
 	Files     int64 `json:"total_files,omitempty"`
 	NeedFiles int64 `json:"need_free_files,omitempty"`
+	// Reserved is the part of Free that is promised to background work. Wanted is the largest reservation that was refused recently.
+	Reserved int64 `json:"-"`
+	Wanted   int64 `json:"-"`
+	// Growth covers up to 15 minutes.
+	Growth Growth `json:"-"`
+
+	// critical is the free space below which the disk is Full.
+	critical int64
 }
 
 // Open starts monitoring the disk of dir, which must exist, and measures it once. Later measurements happen only on demand or in Run. The reserve is
@@ -194,7 +208,7 @@ func (s *Status) pollInterval(u Usage) time.Duration {
 	if s.State != Enough || s.Stalled {
 		return PollInterval
 	}
-	left := time.Duration(float64(s.Free-s.MinFree) / maxWriteRate * float64(time.Second))
+	left := time.Duration(float64(s.Available()-s.MinFree) / maxWriteRate * float64(time.Second))
 	if few := u.minFiles(); few > 0 {
 		left = min(left, time.Duration(min(u.FreeFiles-few, int64(maxPollInterval/minFileCreateTime)))*minFileCreateTime)
 	}
@@ -212,8 +226,8 @@ func (d *Disk) Status() Status {
 // been crossed since the last measurement, because a small disk can fill up faster than Run polls.
 func (d *Disk) RecordWrite(bytes int64) Status {
 	s := d.now.Load()
-	left := s.Free - d.spent.Add(bytes)
-	if s.State == Enough && left < s.MinFree || s.State == Low && left < d.o.Limits.On(s.Total).critical() {
+	left := s.Available() - d.spent.Add(bytes)
+	if s.State == Enough && left < s.MinFree || s.State == Low && left < s.critical {
 		return d.Refresh()
 	}
 	return *s
@@ -232,22 +246,26 @@ func (d *Disk) Refresh() Status { return d.refresh(true) }
 func (d *Disk) refresh(take bool) Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.spent.Store(0)
+	now := d.o.Now()
+	d.rate.record(now, d.spent.Swap(0))
+	reserved := d.reserved.Load() // A write between this load and the measurement counts twice, which is the safe side.
 	u, err := d.o.Measure(d.dir)
 	if err != nil {
 		d.warn("cannot measure disk usage", "directory", d.dir, "error", err)
 		return d.Status()
 	}
-	l, held := d.o.Limits.On(u.Total), d.reserve.held
-	d.state = d.next(l, u)
-	if err := d.adjustReserve(l, u, take); err != nil {
-		d.retry = d.o.Now().Add(logInterval)
+	l, held, available := d.o.Limits.at(u.Total, d.rate.peak), d.reserve.held, u
+	available.Free -= reserved
+	d.state = d.next(l, available)
+	if err := d.adjustReserve(l, available, take); err != nil {
+		d.retry = now.Add(logInterval)
 		d.warn("cannot allocate or release the disk space reserve", "error", err)
 	}
 	u.Free += held - d.reserve.held // space that the reserve has just allocated is no longer free
 	s := &Status{
-		Directory: d.dir, State: d.state, Stalled: !d.stalled.IsZero() && d.o.Now().Sub(d.stalled) < stalledFor, Free: u.Free, Total: u.Total,
+		Directory: d.dir, State: d.state, Stalled: !d.stalled.IsZero() && now.Sub(d.stalled) < stalledFor, Free: u.Free, Total: u.Total,
 		MinFree: l.MinFree, NeedFree: l.Resume() + l.missing(d.reserve.held), Reserve: d.reserve.held,
+		Reserved: reserved, Wanted: d.wanted.at(now), Growth: d.history.record(now, u.Free+d.reserve.held), critical: l.critical(),
 	}
 	d.checkInodes(s, u)
 	d.pause = s.pollInterval(u)
@@ -284,23 +302,6 @@ func (d *Disk) releaseReserve() bool {
 	}
 	d.state = Full
 	return d.reserve.resize(0) == nil
-}
-
-// Borrow reports whether the caller may write the given number of bytes for an operation that will free more space. Any shortfall is taken from the
-// reserve, which grows back when space is available. Some space is left free for other writers.
-func (d *Disk) Borrow(bytes int64) bool {
-	s := d.Refresh()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	others := d.o.Limits.On(s.Total).critical() // with less free space the disk would become Full
-	if s.State == Full {
-		others /= 4
-	}
-	missing := bytes + others - s.Free
-	if missing <= 0 {
-		return true
-	}
-	return missing <= d.reserve.held && d.reserve.resize(d.reserve.held-missing) == nil
 }
 
 // WaitForSpace waits until there is enough free space to open a database. If ctx is done first, the error describes the shortage.

@@ -62,33 +62,6 @@ func (s *fakeDisk) want(d *Disk, state State, held int64) {
 
 var limits = Limits{MinFree: 4 * mib, Reserve: 2 * mib}
 
-// TestBorrowFromReserve checks that the reserve covers exactly the shortfall of a write that frees space.
-func TestBorrowFromReserve(t *testing.T) {
-	s := newFakeDisk(t, 100*mib)
-	d := s.open(limits)
-	if free := d.Status().Free; free != 100*mib || s.held() >= 0 {
-		t.Errorf("after Open: %d bytes free, reserve of %d", free, s.held())
-	}
-	if free := d.Refresh().Free; free != 98*mib {
-		t.Errorf("%d bytes free after allocating the reserve", free)
-	}
-	s.available = 5 * mib // includes the 2 MiB reserve
-	for _, c := range []struct {
-		bytes int64
-		lent  bool
-		held  int64
-	}{{2 * mib, true, 2 * mib}, {5 * mib, false, 2 * mib}, {3 * mib, true, mib}, {4 * mib, true, 0}, {4*mib + 1, false, 0}} {
-		if got := d.Borrow(c.bytes); got != c.lent || s.held() != c.held {
-			t.Errorf("borrow %d bytes: got %t with a reserve of %d", c.bytes, got, s.held())
-		}
-		if state := d.Refresh().State; state != Low {
-			t.Errorf("got state %s, want low", state)
-		}
-	}
-	s.available = 100 * mib
-	s.want(d, Enough, 2*mib)
-}
-
 func TestFillAndFree(t *testing.T) {
 	s := newFakeDisk(t, 100*mib)
 	d := s.open(limits)

@@ -1,11 +1,12 @@
-// Package diskspace detects early that a disk is filling up, and reserves space for the work that must continue on a full disk: metadata, deletions
-// and retention. Limits contains the pure decision logic; a Disk measures a directory's file system, manages the reserve and logs problems.
+// Package diskspace owns the free space of a disk. It detects early that the disk is filling up, grants space to background work, and keeps a reserve for the
+// work that must continue on a full disk. Limits and Status contain the pure decision logic; a Disk measures a directory's file system, manages the reserve and
+// the reservations, and logs problems.
 package diskspace
 
 // Usage is how full a file system is, in bytes and in files.
 type Usage struct {
 	Free  int64 // available to unprivileged processes
-	Total int64
+	Total int64 // used and free bytes
 
 	FreeFiles, Files int64 // inodes; Files is 0 if the file system does not count them
 }
@@ -30,7 +31,7 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Limits holds the limits of a disk in bytes. A value of 0 disables that limit.
 type Limits struct {
-	// MinFree is the free space below which client writes are rejected.
+	// MinFree is the free space below which client writes are rejected, or Automatic.
 	MinFree int64
 	// Reserve is the size of the reserve file.
 	Reserve int64
@@ -39,8 +40,25 @@ type Limits struct {
 // maxFraction caps each limit at 1/maxFraction of the file system, so that the limits do not consume a small volume: 2 MiB of 64 MiB.
 const maxFraction = 32
 
-// On returns the effective limits on a file system of total bytes.
-func (l Limits) On(total int64) Limits {
+// Automatic is the MinFree that follows the size of the disk and its write rate.
+const Automatic = -1
+
+// The automatic threshold is the largest of a fixed size, a fraction of the disk, and the writes of a few seconds. That is the time in which a controller
+// moves the leadership away, and in which the broker reclaims space.
+const (
+	autoMinFree  = 64 << 20
+	autoFraction = 1000
+	autoSeconds  = 5
+)
+
+// On returns the effective limits on an idle file system of total bytes.
+func (l Limits) On(total int64) Limits { return l.at(total, 0) }
+
+// at returns the effective limits at a write rate in bytes per second.
+func (l Limits) at(total int64, rate float64) Limits {
+	if l.MinFree == Automatic {
+		l.MinFree = max(autoMinFree, total/autoFraction, int64(rate*autoSeconds))
+	}
 	return Limits{MinFree: min(l.MinFree, total/maxFraction), Reserve: min(l.Reserve, total/maxFraction)}
 }
 

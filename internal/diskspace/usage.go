@@ -15,20 +15,21 @@ func Measure(path string) (Usage, error) {
 	if err := unix.Statfs(path, &s); err != nil {
 		return Usage{}, fmt.Errorf("measure disk usage of %s: %w", path, err)
 	}
-	size := int64(s.Bsize)       //nolint:unconvert // its type differs between systems
-	return Reported(path, Usage{ //nolint:unconvert // as above
-		Free: int64(s.Bavail) * size, Total: int64(s.Blocks) * size, FreeFiles: int64(s.Ffree), Files: int64(s.Files),
-	}), nil
+	return Reported(path, usageOf(&s)), nil
+}
+
+// usageOf omits the blocks that are reserved for root from both the free and the total space, as df does for its percentage.
+//
+//nolint:unconvert // The types differ between systems.
+func usageOf(s *unix.Statfs_t) Usage {
+	free, used := max(int64(s.Bavail), 0), int64(s.Blocks)-int64(s.Bfree)
+	return Usage{Free: free * blockSize(s), Total: (used + free) * blockSize(s), FreeFiles: int64(s.Ffree), Files: int64(s.Files)}
 }
 
 // same reports whether two directories are on the same file system and under the same quota.
 func same(a, b string) bool {
-	if !sameDevice(a, b) {
-		return false
-	}
-	one, err := Measure(a)
-	other, otherErr := Measure(b)
-	return err == nil && otherErr == nil && one.Total == other.Total
+	var x, y unix.Statfs_t
+	return sameDevice(a, b) && unix.Statfs(a, &x) == nil && unix.Statfs(b, &y) == nil && x.Blocks == y.Blocks
 }
 
 func sameDevice(a, b string) bool {

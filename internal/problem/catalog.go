@@ -16,6 +16,7 @@ var catalog = map[Kind]entry{
 	CoordinatorLoadFailed: fails("docs/operate/coordinator-recovery.md#coordinator-load-failure"),
 	UnsupportedPartition:  fails("docs/migrate/mixed-clusters.md#topic-configs", StillServed),
 	DiskStalled:           fails("docs/operate/repair.md#stalled-disk"),
+	DiskFilling:           warns("docs/operate/repair.md#broker-disk-full"),
 	BrokerUnreachable:     fails("docs/operate/runbooks.md#network-fault"),
 	BrokerDemoted:         fails("docs/operate/failover.md#demotion"),
 	DuplicateBroker:       fails("docs/operate/runbooks.md#duplicate-broker-id"),

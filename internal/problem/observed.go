@@ -16,7 +16,7 @@ const (
 	BrokerFenced Kind = "broker-fenced"
 	// BrokerIsolated is a broker that cannot reach the active controller.
 	BrokerIsolated Kind = "broker-isolated"
-	// BrokerDiskLow is a log directory that is low on disk space.
+	// BrokerDiskLow is a log directory that is low on disk space. A kvorum broker also reports it.
 	BrokerDiskLow Kind = "broker-disk-low"
 	// BrokerEmpty is a broker without replicas in a cluster that has partitions.
 	BrokerEmpty Kind = "broker-empty"
@@ -73,5 +73,16 @@ func ControllerLowOnSpace(controller int32, free, dir string) Problem {
 		Summary: fmt.Sprintf("controller %d is low on disk space: %s for %s", controller, free, dir),
 		Impact:  "the controller gives up leadership and falls behind, or will soon; metadata changes require a majority of controllers that can write",
 		Remedy:  "free up disk space or enlarge the disk; the controller resumes automatically",
+	}
+}
+
+// BrokerLowOnSpace returns the problem of a log directory that rejects writes. free describes the free space of its disk.
+func BrokerLowOnSpace(broker int32, free, dir string) Problem {
+	return Problem{
+		Kind: BrokerDiskLow, Brokers: []int32{broker},
+		Summary: fmt.Sprintf("broker %d is low on disk space: %s for log directory %s", broker, free, dir),
+		Impact:  "the broker rejects produce requests, or will soon, and its follower replicas fall behind",
+		Remedy: "enlarge the disk or free up space: delete topics, records or other files, shorten retention, or reassign replicas; until then, move leadership " +
+			"to other brokers",
 	}
 }

@@ -42,6 +42,8 @@ const (
 	RaftCertificateUntrusted Kind = "raft-certificate-untrusted"
 	// DiskStalled is a log directory or metadata log directory whose disk does not complete writes.
 	DiskStalled Kind = "disk-stalled"
+	// DiskFilling is a disk of a broker that has little space left, or will be full soon at its current growth.
+	DiskFilling Kind = "disk-filling"
 	// BrokerUnreachable is a broker that cannot reach some of the brokers with which it shares partitions.
 	BrokerUnreachable Kind = "broker-unreachable"
 	// BrokerDemoted is a broker from which the controller has moved leadership because of a disk or network fault.

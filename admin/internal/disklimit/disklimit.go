@@ -44,6 +44,11 @@ func DescribeFree(d *kmsg.DescribeLogDirsResponseDir) string {
 	return free
 }
 
+// PurgesDeleted reports whether a log directory with known free space has too little of it to retain deleted topics.
+func PurgesDeleted(d *kmsg.DescribeLogDirsResponseDir, limits diskspace.Limits) bool {
+	return Low(d, limits) || d.UsableBytes < diskspace.PurgeLevel*limits.On(d.TotalBytes).Resume()
+}
+
 // Low reports whether a log directory has too little free space to accept writes. It is false if the free space is unknown.
 func Low(d *kmsg.DescribeLogDirsResponseDir, limits diskspace.Limits) bool {
 	if d.TotalBytes <= 0 || d.UsableBytes < 0 {

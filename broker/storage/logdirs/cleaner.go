@@ -26,6 +26,7 @@ type Cleaner struct {
 	*environment
 	logs  *Dirs
 	tuned chan struct{} // signaled when the tuning changes, which may change the number of cleaners
+	early chan struct{} // signaled to scan before the backoff has elapsed
 
 	mu sync.RWMutex
 	// checkpoints records how far each log of a directory has been compacted. It is the content of cleaner-offset-checkpoint.
@@ -87,7 +88,8 @@ func (c *Cleaner) run(ctx context.Context) {
 
 // runOne compacts logs, dirtiest first. Canceling ctx aborts the current compaction. Canceling one stops this cleaner after the current compaction.
 func (c *Cleaner) runOne(ctx, one context.Context) {
-	for c.pause(one, c.tuning.Load().Cleaner.Backoff) {
+	for one.Err() == nil {
+		loop.Await(one, c.o.Clock, c.early, c.tuning.Load().Cleaner.Backoff)
 		for one.Err() == nil && c.cleanDirtiest(ctx, one) {
 		}
 	}
@@ -145,11 +147,16 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 	l.Deletions().ExpireLaggingFetches(c.nowMs())
 	from := c.o.Clock.Now()
 	before := l.Size()
+	if e.parent.disk.Step() < min(r.CleanBytes+r.DirtyBytes, l.Config().SegmentBytes) { // Smaller steps would cost more I/O.
+		c.deleter.deleteEarlyOn(e.parent.disk)
+	}
 	end, replaced, err := l.Compact(ctx, r, c.tuning.Load().Cleaner, throttle, permit.NowMs)
 	c.deleter.addFiles(e.parent, replaced, l.Config().FileDeleteDelayMs)
 	switch {
 	case errors.Is(err, storage.ErrRewriteAborted) || l.Err() != nil:
 		return all.Err() == nil && l.Err() == nil
+	case errors.Is(err, storage.ErrNoSpace): // The disk is reported as full, and another log may have smaller batches.
+		return false
 	case vfs.NoSpace(err):
 		c.reportExhaustion(e.parent, "compaction is paused", err)
 		return false
@@ -195,7 +202,7 @@ func (c *Cleaner) dueLogs() (due []selected[storage.DirtyRange]) {
 		if c.Busy(l) || c.logs.Moves.futureOf(e.partition) != nil {
 			continue
 		}
-		r, err := l.DirtyRange(c.cleaned(e), c.wallMs())
+		r, err := c.selectRange(e, l)
 		if c.inBackoff(l, r.DirtyBytes) {
 			continue
 		}
@@ -208,7 +215,7 @@ func (c *Cleaner) dueLogs() (due []selected[storage.DirtyRange]) {
 			continue
 		}
 		dirty = max(dirty, r.Ratio())
-		if r.Due(l.Config()) && e.parent.canClean(min(r.CleanBytes+r.DirtyBytes, l.Config().SegmentBytes)) {
+		if r.Due(l.Config()) && e.parent.fitsStep() {
 			due = append(due, selected[storage.DirtyRange]{e, l, r})
 		}
 	}
@@ -220,6 +227,18 @@ func (c *Cleaner) dueLogs() (due []selected[storage.DirtyRange]) {
 	c.scannedAt, c.dirty = c.o.Clock.Now(), dirty
 	c.countUncleanable()
 	return due
+}
+
+// selectRange returns the dirty range of a log. On a disk that needs space, that can include what was the active segment.
+func (c *Cleaner) selectRange(e *logEntry, l *storage.Log) (storage.DirtyRange, error) {
+	r, err := l.DirtyRange(c.cleaned(e), c.wallMs())
+	if err != nil || !r.NeedsRoll(l.Config()) || !e.parent.fitsStep() {
+		return r, err
+	}
+	if err := l.Roll(c.wallMs()); err != nil {
+		return r, err
+	}
+	return l.DirtyRange(c.cleaned(e), c.wallMs())
 }
 
 // throttle delays a compaction to enforce log.cleaner.io.max.bytes.per.second.

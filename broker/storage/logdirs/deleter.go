@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/periodic"
 )
 
@@ -45,14 +46,17 @@ func (q *deleter) addFiles(parent *directory, paths []string, delayMs int64) {
 	}
 }
 
-// deleteDue deletes the paths that are due. On a disk that is low on space it deletes all pending paths. A reader that holds one of the files
+// deleteDue deletes the paths that are due. On a disk that needs space it deletes all pending paths. A reader that holds one of the files
 // can continue until it releases the file.
-func (q *deleter) deleteDue() {
+func (q *deleter) deleteDue() { q.deleteEarlyOn(nil) }
+
+// deleteEarlyOn is like deleteDue, but also deletes all pending paths on a disk, which may be nil.
+func (q *deleter) deleteEarlyOn(disk *diskspace.Disk) {
 	now := q.nowMs()
 	var due []pendingDelete
 	q.mu.Lock()
 	q.pending = slices.DeleteFunc(q.pending, func(x pendingDelete) bool {
-		if x.atMs > now && !x.parent.low() {
+		if x.atMs > now && !x.parent.needsSpace() && (disk == nil || x.parent.disk != disk) {
 			return false
 		}
 		due = append(due, x)

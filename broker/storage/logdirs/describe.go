@@ -18,8 +18,8 @@ type DirectoryState struct {
 	TotalBytes, UsableBytes int64
 	Replicas                []ReplicaState
 	Cordoned                bool
-	// DeletingBytes is the size of the removed replicas whose files await file.delete.delay.ms. They are deleted early if the disk is low on space.
-	DeletingBytes int64
+	// ReclaimableBytes is the size of the removed replicas and deleted topics whose files the broker deletes if it needs the space.
+	ReclaimableBytes int64
 }
 
 // ReplicaState describes a replica in a log directory.
@@ -49,12 +49,13 @@ func (d *Dirs) DescribeOnly(wanted func(kafka.TopicPartition) bool) []DirectoryS
 			states = append(states, state)
 			continue
 		}
-		state.Cordoned, state.DeletingBytes = dir.cordoned.Load(), dir.deletingBytes.Load()
+		state.Cordoned = dir.cordoned.Load()
+		state.ReclaimableBytes = d.reclaimableBytes(func(other *directory) bool { return other == dir })
 		if dir.stalled() { // a new measurement could block
 			last := dir.disk.Status()
 			state.TotalBytes, state.UsableBytes = last.Total, last.Free
 		} else if usage, err := d.o.FS.GetDiskUsage(dir.Path); err == nil {
-			u := diskspace.Reported(dir.Path, diskspace.Usage{Total: int64(usage.TotalBytes), Free: int64(usage.AvailBytes)})
+			u := diskspace.Reported(dir.Path, diskspace.Usage{Total: int64(usage.UsedBytes + usage.AvailBytes), Free: int64(usage.AvailBytes)})
 			state.TotalBytes, state.UsableBytes = u.Total, u.Free
 			if !dir.hasInodes() {
 				state.UsableBytes = 0 // The protocol has no field for inodes.

@@ -249,7 +249,7 @@ func Open(o Options) (*Dirs, error) {
 	d.Strays = &Strays{environment: env, logs: d, byID: map[string]*strayEntry{}, adopting: map[retainedID]*strayEntry{}}
 	d.Moves = &Moves{environment: env, logs: d, futures: map[kafka.TopicPartition]*logEntry{}}
 	d.Cleaner = &Cleaner{
-		environment: env, logs: d, tuned: make(chan struct{}, 1),
+		environment: env, logs: d, tuned: make(chan struct{}, 1), early: make(chan struct{}, 1),
 		checkpoints: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{},
 	}
 	d.Retention = &Retention{environment: env, logs: d, early: make(chan struct{}, 1), unconfirmed: map[*storage.Log]deletion.Policy{}}

@@ -64,7 +64,7 @@ func (f *faultyFS) OpenReadWrite(name string, c pebblevfs.DiskWriteCategory, o .
 }
 
 func (f *faultyFS) GetDiskUsage(string) (pebblevfs.DiskUsage, error) {
-	return pebblevfs.DiskUsage{TotalBytes: 1 << 40, AvailBytes: f.free.Load()}, nil
+	return pebblevfs.DiskUsage{TotalBytes: 1 << 40, UsedBytes: 1<<40 - f.free.Load(), AvailBytes: f.free.Load()}, nil
 }
 
 type faultyFile struct {

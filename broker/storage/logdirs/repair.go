@@ -3,9 +3,9 @@ package logdirs
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"kvorum/broker/storage"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 )
 
@@ -44,7 +44,7 @@ func (m *Moves) Repairing(p kafka.TopicPartition) bool {
 
 // BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
 // partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with Finish, or with
-// FinishRepair if the log cannot be opened. Cancel removes the copy. BeginRepair returns an error if there is not enough disk space for a copy as
+// FinishRepair if the log cannot be opened. Cancel removes the copy. BeginRepair returns storage.ErrNoSpace if there is not enough disk space for a copy as
 // large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
 //
 // Unlike a move, a repair also starts while another directory is offline, or if the topic's name must be shortened in the copy's, because the replica
@@ -63,6 +63,15 @@ func (m *Moves) CanRepair(p kafka.TopicPartition, leaderBytes int64) error {
 	return err
 }
 
+// CanReplace returns storage.ErrNoSpace unless a log of leaderBytes fits in place of the log of a partition.
+func (m *Moves) CanReplace(p kafka.TopicPartition, leaderBytes int64) error {
+	e := m.logs.entry(p)
+	if e == nil {
+		return fmt.Errorf("replace %s: %w", p, ErrNoLog)
+	}
+	return e.parent.disk.Request(diskspace.Replicate, leaderBytes-m.logs.describe(e).SizeBytes)
+}
+
 // repairTarget returns the directory for the repair copy of a partition.
 func (m *Moves) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*directory, error) {
 	e := m.logs.entry(p)
@@ -72,23 +81,10 @@ func (m *Moves) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*direct
 	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
-	return e.parent, m.checkRepairSpace(e, max(m.logs.describe(e).SizeBytes, leaderBytes))
-}
-
-// checkRepairSpace returns an error if a copy of the given size alongside e would leave so little disk space that produce requests are rejected.
-func (m *Moves) checkRepairSpace(e *logEntry, size int64) error {
-	free, keep := int64(math.MaxInt64), int64(minFree)
-	if e.parent.disk != nil {
-		s := e.parent.disk.Status()
-		free, keep = s.Free, s.NeedFree
-	} else if usage, err := m.o.FS.GetDiskUsage(e.parent.Path); err == nil {
-		free = int64(usage.AvailBytes)
+	if err := e.parent.disk.Request(diskspace.Replicate, max(m.logs.describe(e).SizeBytes, leaderBytes)); err != nil {
+		return nil, fmt.Errorf("copy %s in log directory %s: %w", p, e.parent.Path, err)
 	}
-	if free-size < keep {
-		return fmt.Errorf("not enough disk space to repair %s: the copy needs %d bytes in log directory %s, which has %d bytes free and must keep %d free",
-			e.partition, size, e.parent.Path, free, keep)
-	}
-	return nil
+	return e.parent, nil
 }
 
 // errReadable is returned if a log that previously failed to open has since been opened.

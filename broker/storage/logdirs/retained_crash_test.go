@@ -93,20 +93,26 @@ func TestUnopenedRestoredLogs(t *testing.T) {
 	}
 }
 
-// TestRetainedShortfall covers a disk below the required free percentage, and a disk that rejects produce requests.
-func TestRetainedShortfall(t *testing.T) {
-	for _, c := range []struct {
+func TestDeletedTopicsArePurgedOnlyForSpaceThatIsNeeded(t *testing.T) {
+	const evictable = 200
+	for name, c := range map[string]struct {
 		s       diskspace.Status
 		percent int
 		want    int64
 	}{
-		{diskspace.Status{Free: 300, Total: 1000}, 20, -100},
-		{diskspace.Status{Free: 150, Total: 1000}, 20, 50},
-		{diskspace.Status{Free: 150, Total: 1000}, 0, -150},
-		{diskspace.Status{Free: 10, Total: 1000, State: diskspace.Low, NeedFree: 60}, 0, 50},
+		"above the configured percentage":  {diskspace.Status{Free: 300}, 20, 0},
+		"below the configured percentage":  {diskspace.Status{Free: 150}, 20, 50},
+		"nearly full, with enough space":   {diskspace.Status{Free: 40, NeedFree: 20}, 0, 0},
+		"producers will soon be rejected":  {diskspace.Status{Free: 35, NeedFree: 20}, 0, 5},
+		"the free space is reserved":       {diskspace.Status{Free: 100, Reserved: 80, NeedFree: 20}, 0, 20},
+		"a purge makes a rebuild fit":      {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 280}, 0, 200},
+		"the rebuild does not fit anyway":  {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 281}, 0, 0},
+		"producers are rejected":           {diskspace.Status{Free: 10, State: diskspace.Low, NeedFree: 60}, 0, 110},
+		"producers are rejected on inodes": {diskspace.Status{Free: 500, State: diskspace.Low, NeedFree: 60}, 0, 1},
 	} {
-		if got := retainedShortfall(c.s, c.percent); got != c.want {
-			t.Errorf("%+v: got a shortfall of %d bytes for %d%%, want %d", c.s, got, c.percent, c.want)
+		c.s.Total = 1000
+		if got := max(retainedShortfall(c.s, c.percent, evictable), 0); got != c.want {
+			t.Errorf("%s: got a shortfall of %d bytes, want %d", name, got, c.want)
 		}
 	}
 }

@@ -66,10 +66,8 @@ func (r *Retained) needsSync(k *retainedEntry, now int64) bool {
 // the remaining logs.
 func (r *Retained) evict(all []retainedExpiry, now int64) (left []*retainedEntry) {
 	missing := map[*diskspace.Disk]int64{}
-	for _, dir := range r.dirs {
-		if dir.disk != nil && now >= r.nextEvictionMs {
-			missing[dir.disk] = retainedShortfall(dir.disk.Status(), r.o.RetainedFreePercent)
-		}
+	if len(all) > 0 && now >= r.nextEvictionMs {
+		missing = r.shortfalls()
 	}
 	gone := 0
 	for _, k := range all {
@@ -87,11 +85,40 @@ func (r *Retained) evict(all []retainedExpiry, now int64) (left []*retainedEntry
 	return left
 }
 
-// retainedShortfall returns how many bytes must be freed before a disk may hold retained logs.
-func retainedShortfall(s diskspace.Status, freePercent int) int64 {
-	missing := s.Total/100*int64(freePercent) - s.Free
-	if s.State != diskspace.Enough {
-		missing = max(missing, s.NeedFree-s.Free, 1)
+// shortfalls returns how many bytes of retained logs to delete from each disk.
+func (r *Retained) shortfalls() map[*diskspace.Disk]int64 {
+	missing := map[*diskspace.Disk]int64{}
+	for disk := range r.disks {
+		evictable := r.evictableBytes(func(dir *directory) bool { return dir.disk == disk })
+		if retainedShortfall(disk.Status(), r.o.RetainedFreePercent, evictable) > 0 {
+			r.deleter.deleteEarlyOn(disk) // Those files are of no use, and may be enough.
+			missing[disk] = retainedShortfall(disk.Refresh(), r.o.RetainedFreePercent, evictable)
+		}
+	}
+	return missing
+}
+
+// evictableBytes returns the size of the retained logs in the selected directories that no restore relies on.
+func (r *Retained) evictableBytes(selects func(*directory) bool) (bytes int64) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, k := range r.byID {
+		if selects(k.parent) && deletion.MayRemoveRetained(k.promised) {
+			bytes += k.Size
+		}
+	}
+	return bytes
+}
+
+// retainedShortfall returns how many bytes of retained logs to delete from a disk that has evictable bytes of them. They go later than anything that Shortfall
+// reclaims, and for a refused reservation only if they make it fit.
+func retainedShortfall(s diskspace.Status, freePercent int, evictable int64) int64 {
+	missing := max(s.Total/100*int64(freePercent), diskspace.PurgeLevel*s.NeedFree) - s.Available()
+	if refused := s.NeedFree + s.Wanted - s.Available(); refused <= evictable {
+		missing = max(missing, refused)
+	}
+	if s.State != diskspace.Enough { // The disk may lack only inodes.
+		missing = max(missing, 1)
 	}
 	return missing
 }

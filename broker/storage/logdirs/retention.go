@@ -18,7 +18,7 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// earlyRetentionMs is the interval of the additional retention checks while a disk is low on space, a confirmation has failed, or a claim is waiting.
+// earlyRetentionMs is the interval of the additional retention checks while a disk needs space, a confirmation has failed, or a claim is waiting.
 const earlyRetentionMs = 10_000
 
 // Retention deletes expired records and producers. It is also the shell around deletion.Permits, which Cleaner shares. It is safe for concurrent use.
@@ -57,7 +57,7 @@ func (r *Retention) expedite() {
 	if r.nowMs()-r.lastMs.Load() < earlyRetentionMs {
 		return
 	}
-	if r.due.Load() || slices.ContainsFunc(r.dirs, func(dir *directory) bool { return dir.low() && dir.offline() == nil }) {
+	if r.due.Load() || slices.ContainsFunc(r.dirs, func(dir *directory) bool { return dir.needsSpace() && dir.offline() == nil }) {
 		loop.Wake(r.early)
 	}
 }
@@ -175,11 +175,11 @@ func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Off
 	return start, d.saveStart(p)
 }
 
-// shortenAll deletes the excess of the first segments on the disks that are low on space. permits is the result of a confirmation that has just failed, or
+// shortenAll deletes the excess of the first segments on the disks that need space. permits is the result of a confirmation that has just failed, or
 // nil.
 func (r *Retention) shortenAll(ctx context.Context, permits permitFunc) {
 	var excesses []selected[storage.Excess]
-	for _, e := range r.logs.list(func(e *logEntry) bool { return e.parent.low() }) {
+	for _, e := range r.logs.list(func(e *logEntry) bool { return e.parent.needsSpace() }) {
 		if l := e.log.Load(); l != nil && r.governed(l) && ctx.Err() == nil {
 			if x, ok := l.FindExcess(r.wallMs()); ok {
 				excesses = append(excesses, selected[storage.Excess]{e, l, x})
@@ -190,7 +190,7 @@ func (r *Retention) shortenAll(ctx context.Context, permits permitFunc) {
 		permits, _ = r.confirm(ctx)
 	}
 	for _, s := range excesses {
-		if permit, ok := permits(s.entry.parent); ok && s.entry.parent.low() && ctx.Err() == nil {
+		if permit, ok := permits(s.entry.parent); ok && s.entry.parent.needsSpace() && ctx.Err() == nil {
 			r.shorten(ctx, s.entry, s.log, s.selection, permit)
 		}
 	}
@@ -198,9 +198,6 @@ func (r *Retention) shortenAll(ctx context.Context, permits permitFunc) {
 
 // shorten deletes the excess of the first segment of a log. If that is not possible now, the next retention check tries again.
 func (r *Retention) shorten(ctx context.Context, e *logEntry, l *storage.Log, x storage.Excess, permit deletion.Permit) {
-	if !e.parent.disk.Borrow(x.Rest) {
-		return
-	}
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	if !r.logs.Cleaner.claim(l, stop) {
@@ -210,6 +207,7 @@ func (r *Retention) shorten(ctx context.Context, e *logEntry, l *storage.Log, x 
 	switch err := r.replaceFirst(ctx, e, l, x, permit); {
 	case vfs.NoSpace(err):
 		r.reportExhaustion(e.parent, "retention is paused", err)
+	case errors.Is(err, storage.ErrNoSpace): // The disk is reported as full.
 	case err != nil && !errors.Is(err, storage.ErrRewriteAborted) && l.Err() == nil:
 		r.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
 	}
@@ -233,7 +231,7 @@ func (r *Retention) replaceFirst(ctx context.Context, e *logEntry, l *storage.Lo
 	if err != nil {
 		return err
 	}
-	r.deleter.deleteDue() // The next log may need the space.
+	r.deleter.deleteEarlyOn(e.parent.disk) // The next log may need the space.
 	r.o.Logger.Info("shortened segment due to retention", "partition", e.partition.String(), "log_start", int64(l.LogStart()),
 		"bytes", x.Bytes)
 	return nil

@@ -43,7 +43,7 @@ func (d *Dirs) Run(ctx context.Context) {
 		})
 	})
 	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.Retained.maintain) }) // separate, because it waits for fsyncs
-	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.Retention.evictCopied) })
+	work.Go(func() { d.every(ctx, d.o.Times.Probe, d.reclaim) })
 	work.Go(func() { d.reconcileTiering(ctx) })
 	work.Go(func() { d.Cleaner.run(ctx) })
 	d.runCheckpoints(ctx)

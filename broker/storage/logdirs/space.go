@@ -119,12 +119,6 @@ func (dir *directory) betterThan(than *directory) bool {
 	return dir.logs < than.logs
 }
 
-// canClean reports whether a compaction may write the given number of bytes. A compaction frees at least as much as it writes, but only afterwards.
-// On a disk that is low on space, it may use at most half of the free space.
-func (dir *directory) canClean(bytes int64) bool {
-	return !dir.low() || bytes <= dir.disk.Status().Free/2
-}
-
 // LowOnSpace reports whether the log directory at a path rejects produce requests for lack of disk space.
 func (d *Dirs) LowOnSpace(path string) bool {
 	return slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.Path == path && dir.low() })
@@ -133,7 +127,7 @@ func (d *Dirs) LowOnSpace(path string) bool {
 // NeedsSpace reports whether an online directory is more than maxPercent full, is low on space, or is nearly so. It acquires no lock.
 func (d *Dirs) NeedsSpace(maxPercent int) bool {
 	return slices.ContainsFunc(d.dirs, func(dir *directory) bool {
-		return dir.failure.Load() == nil && (dir.low() || dir.needsEviction() || dir.fullerThan(maxPercent))
+		return dir.failure.Load() == nil && (dir.needsSpace() || dir.fullerThan(maxPercent))
 	})
 }
 

@@ -69,27 +69,7 @@ func incompleteReplicaProblem(p kafka.TopicPartition, localStart kafka.Offset) p
 	}
 }
 
-// copiedShortfall returns how many bytes of copied segments to delete from a disk. Deletion starts at twice the free space that producers need, so that it
-// is ahead of them.
-func copiedShortfall(s diskspace.Status) int64 { return 2*s.NeedFree - s.Free }
-
-// needsEviction reports whether a directory's disk is nearly full.
-func (dir *directory) needsEviction() bool {
-	return dir.disk != nil && copiedShortfall(dir.disk.Status()) > 0
-}
-
-// evictCopied selects local segments that are in remote storage for deletion, regardless of local retention, on the disks that are nearly full.
-func (r *Retention) evictCopied() {
-	seen := map[*diskspace.Disk]bool{}
-	for _, dir := range r.dirs {
-		if dir.offline() == nil && dir.needsEviction() && !seen[dir.disk] {
-			seen[dir.disk] = true
-			r.evictCopiedFrom(dir.disk)
-		}
-	}
-}
-
-// evictCopiedFrom selects the copied segments of all logs on a disk, oldest first, until they would free enough space.
+// evictCopiedFrom selects the copied segments of all logs on a disk, oldest first and regardless of local retention, until they would free enough space.
 func (r *Retention) evictCopiedFrom(disk *diskspace.Disk) {
 	type candidate struct {
 		storage.CopiedSegment
@@ -113,7 +93,7 @@ func (r *Retention) evictCopiedFrom(disk *diskspace.Disk) {
 		return
 	}
 	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Compare(a.WrittenMs, b.WrittenMs) })
-	for missing := copiedShortfall(disk.Refresh()); missing > 0 && len(all) > 0; all = all[1:] {
+	for missing := disk.Refresh().Shortfall(); missing > 0 && len(all) > 0; all = all[1:] {
 		all[0].log.Tiering().Evict(all[0].End)
 		missing -= all[0].Size
 	}
@@ -126,7 +106,7 @@ func (r *Retention) DeleteVerified(p kafka.TopicPartition, l *storage.Log, verif
 	if e == nil || e.log.Load() != l {
 		return // The log has been moved or removed.
 	}
-	full := e.parent.needsEviction()
+	full := e.parent.needsSpace()
 	paths, err := l.Tiering().DeleteVerified(verified, r.wallMs(), full)
 	if len(paths) == 0 || err != nil && l.Err() != nil {
 		return // logFailed handles an error.

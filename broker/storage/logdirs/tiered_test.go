@@ -209,11 +209,11 @@ func TestFullDiskEvictsCopiedSegments(t *testing.T) {
 	for _, c := range []struct {
 		free       int64
 		localStart kafka.Offset
-	}{{1 << 30, 0}, {2*disk.Status().NeedFree - 1, 4}, {1 << 20, 8}} {
+	}{{1 << 30, 0}, {diskspace.ReclaimLevel*disk.Status().NeedFree - 1, 4}, {1 << 20, 8}} {
 		space.free.Store(c.free)
 		disk.Refresh()
 		before := l.LocalStart()
-		if d.Retention.evictCopied(); l.LocalStart() != before {
+		if d.reclaim(); l.LocalStart() != before {
 			t.Fatal("a segment was deleted before its copy was verified")
 		}
 		d.Retention.DeleteVerified(part("t", 0), l, kafka.EpochOffset{Epoch: 1, Offset: 8})

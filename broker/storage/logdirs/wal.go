@@ -55,7 +55,7 @@ func (d *Dirs) flushNamed(dir *directory, name string) bool {
 	return l != nil && l.Flush() == nil
 }
 
-// maintainWAL checkpoints the write-ahead log of a directory until ctx is done. While the disk is low on space, it removes the WAL files instead, and the
+// maintainWAL checkpoints the write-ahead log of a directory until ctx is done. While the disk needs space, it removes the WAL files instead, and the
 // logs fsync their own segments.
 func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 	select {
@@ -68,7 +68,7 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 		if dir.offline() != nil {
 			return
 		}
-		if drained = dir.low() || drained && !dir.fitsWAL(); drained {
+		if drained = dir.needsSpace() || drained && !dir.fitsWAL(); drained {
 			d.diskError(dir, dir.wal.Drain())
 			return
 		}
@@ -84,12 +84,12 @@ func (d *Dirs) maintainWAL(ctx context.Context, dir *directory) {
 // shortage, and the next entries would start it again.
 func (dir *directory) fitsWAL() bool {
 	s := dir.disk.Status()
-	return s.Free-s.NeedFree >= min(wal.MaxBytes, s.Total/freeShare)
+	return -s.Shortfall() >= min(wal.MaxBytes, s.Total/freeShare)
 }
 
 // pauseCheckpoint waits between two of a checkpoint's flushes, unless the disk needs the space.
 func (d *Dirs) pauseCheckpoint(ctx context.Context, dir *directory, steps int) {
-	if !dir.low() {
+	if !dir.needsSpace() {
 		d.pause(ctx, min(walCheckpointSpread/time.Duration(steps), d.o.Times.Probe))
 	}
 }

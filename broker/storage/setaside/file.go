@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/internal/textsum"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 )
 
@@ -34,7 +35,7 @@ type fileHeader struct {
 }
 
 // writeFile writes a copy to a temporary file, fsyncs it, and renames it durably. It fills in the ID and the path.
-func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail) (err error) {
+func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail, space *diskspace.Reservation) (err error) {
 	header, err := textsum.Marshal(fileHeader{version, a.SetAside})
 	if err != nil {
 		return err
@@ -51,7 +52,7 @@ func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail) (err error) {
 	sum := a.newHash()
 	w := bufio.NewWriterSize(f, writeBuffer)
 	fmt.Fprintf(w, "%s\n", header) // Flush reports a write error.
-	if err := errors.Join(t.CopyTo(io.MultiWriter(sum, w)), w.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(t.CopyTo(io.MultiWriter(sum, w, space)), w.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	a.ID, a.headerBytes = hex.EncodeToString(sum.Sum(nil)[:idBytes]), int64(len(header)+1)

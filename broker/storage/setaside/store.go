@@ -87,10 +87,11 @@ func (s *Store) Add(t storage.Tail, committed bool, nowMs int64) (storage.SetAsi
 		Topic: t.Partition.Topic, TopicID: t.TopicID, Partition: t.Partition.Partition, StartOffset: t.Start, EndOffset: t.End,
 		HighWatermark: t.HighWatermark, Committed: committed, Bytes: t.Bytes(), CreatedMs: nowMs,
 	}}
-	err := storage.ErrNoSpace
-	if t.Fits() {
+	space, err := t.Reserve()
+	defer space.Release()
+	if err == nil {
 		tmp := s.fs.PathJoin(t.LogDir, sidecar.Temporary.With(fmt.Sprint(temporaryPrefix, s.written.Add(1))))
-		if err = writeFile(s.fs, tmp, &a, t); vfs.NoSpace(err) {
+		if err = writeFile(s.fs, tmp, &a, t, space); vfs.NoSpace(err) {
 			err = storage.ErrNoSpace
 		}
 	}

@@ -160,6 +160,19 @@ func (h *File) Invalidate() error {
 	return h.closeFD()
 }
 
+// InvalidateIfIdle is like Invalidate for a file without unsynced writes, but does nothing and returns false if the file has users.
+func (h *File) InvalidateIfIdle() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.users > 0 {
+		return false
+	}
+	h.gone = true
+	h.clearUnsynced()
+	_ = h.closeFD() // Nothing remains to be written.
+	return true
+}
+
 // CloseIfIdle closes the file if it has no users and no unsynced writes. The next Acquire reopens it.
 func (h *File) CloseIfIdle() error {
 	h.mu.Lock()

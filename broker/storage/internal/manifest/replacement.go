@@ -39,10 +39,13 @@ func (m *Manifest) EndReplacement(tookPlace bool) {
 	m.Delete(replacementKey)
 }
 
-// IgnoreReplaced removes the entries of the segments that are being replaced, for a reader that does not write the manifest.
+// IgnoreReplaced removes the entries of the segments that are being replaced or split, for a reader that does not write the manifest.
 func (m *Manifest) IgnoreReplaced() {
 	if r, ok := m.Replacement(); ok {
 		m.forget(r.Base, r.End)
+	}
+	if s, ok := m.Split(); ok {
+		m.DeleteSegment(s.Base)
 	}
 }
 

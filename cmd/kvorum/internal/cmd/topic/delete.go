@@ -31,8 +31,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var f deleteFlags
 	cmd := &cobra.Command{
 		Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
-		Long: "Delete topics. kvorum brokers retain the records for kvorum.topic.restore.window.ms, as long as\n" +
-			"kvorum.topic.restore.min.free.percent of their disk is free. Apache Kafka brokers retain nothing.\n" +
+		Long: "Delete topics. kvorum brokers retain the records for kvorum.topic.restore.window.ms, unless\n" +
+			"they need the disk space. Apache Kafka brokers retain nothing.\n" +
 			"Before deleting, and with --dry-run, the command reports whether `kvorum topic restore` will be able\n" +
 			"to restore each topic.\n\n" +
 			"--purge removes the records immediately and cannot be undone. Set-aside records are not removed.\n\n" +

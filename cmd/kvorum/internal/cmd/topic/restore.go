@@ -23,8 +23,7 @@ func deletedCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "deleted", Short: "List deleted topics that can be restored", Args: cobra.NoArgs,
 		Long: "List the deleted topics whose records the brokers still retain. Brokers retain a deleted topic for\n" +
-			"kvorum.topic.restore.window.ms (one day by default), as long as\n" +
-			"kvorum.topic.restore.min.free.percent of their disk is free.",
+			"kvorum.topic.restore.window.ms (one day by default), unless they need the disk space.",
 		Example: "  kvorum topic deleted",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			access, err := flags.Access(cmd)
