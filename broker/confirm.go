@@ -30,7 +30,7 @@ func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, er
 	}
 	switch {
 	case errors.Is(err, errCannotConfirm):
-		return deletion.Confirm(own, nil), nil
+		return deletion.Confirmation{NowMs: own.NowMs, Assumed: true}, nil
 	// The image of a broker that has started without a quorum may be arbitrarily old.
 	case err != nil && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
 		return deletion.Confirmation{}, fmt.Errorf("%w: %w", deletion.ErrLegacyControllers, err)

@@ -16,6 +16,8 @@ type Confirmation struct {
 	NowMs int64
 	// MaxLagMs is how far one slow clock can have put NowMs behind. A deadline that is stored must allow for it.
 	MaxLagMs int64
+	// Assumed is true if the active controller runs Apache Kafka. It confirms nothing, so the broker trusts its own image and clock.
+	Assumed bool
 }
 
 // Clock is a reading of one node's wall clock.

@@ -8,6 +8,7 @@ import (
 
 	"kvorum/broker/deletion"
 	"kvorum/broker/replica/core"
+	"kvorum/broker/replica/rebuild"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
 	"kvorum/metadatalog/image"
@@ -111,8 +112,7 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 		Kind:    problem.PrefixMissing,
 		Summary: fmt.Sprintf("replicas on broker %d lack their earliest records, which were neither deleted nor have expired", ps.self),
 		Impact:  "consumers cannot read those records while such a replica is the leader; the other replicas retain them",
-		Remedy: "the broker fetches the records again; if this persists, make sure that all replicas are in sync and that the broker has disk space for a " +
-			"second copy of the partition, and check its log",
+		Remedy:  "the broker fetches the records again; if this persists, make sure that all replicas are in sync, and check its log",
 	}
 	shorter := problem.Problem{
 		Kind:    problem.RetentionDefaultsDiffer,
@@ -125,23 +125,31 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 		Kind:    problem.ReplicaRebuilding,
 		Summary: fmt.Sprintf("broker %d is rebuilding replicas, because compaction has removed tombstones, transaction markers or values that they need", ps.self),
 		Impact:  "the replicas are out of sync until they have copied the leader's log",
-		Remedy:  "wait; if this persists, make sure that the broker has disk space for a second copy of the partition, and check its log",
+		Remedy:  "wait; if this persists, check the broker's log",
 	}
+	var all []problem.Problem
 	for _, p := range ps.Hosted() {
+		var found problem.Problem
 		switch l := p.Log(); {
 		case l == nil:
+			continue
 		case p.stale():
-			rebuilding.Partitions = append(rebuilding.Partitions, p.name.String())
+			found = rebuilding
 		case l.Deletions().PrefixGap() == deletion.MissingPrefix:
-			missing.Partitions = append(missing.Partitions, p.name.String())
+			found = missing
 		case l.Deletions().PrefixGap() == deletion.ShorterDefaults:
-			shorter.Partitions = append(shorter.Partitions, p.name.String())
+			found = shorter
+		default:
+			continue
 		}
+		if err := p.repairFailure.Load(); err != nil && errors.Is(*err, rebuild.ErrFull) {
+			found.Remedy = fmt.Sprintf("free up disk space on broker %d, which retries automatically, or move the replica to another broker with "+
+				"`kvorum partitions move` (%v)", ps.self, *err)
+		}
+		found.Partitions = []string{p.name.String()}
+		all = append(all, found)
 	}
-	return slices.DeleteFunc([]problem.Problem{missing, shorter, rebuilding}, func(p problem.Problem) bool {
-		slices.Sort(p.Partitions)
-		return len(p.Partitions) == 0
-	})
+	return problem.Merge(all)
 }
 
 // errLeaderLacksPrefix postpones a repair that would gain no records.

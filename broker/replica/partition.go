@@ -69,6 +69,8 @@ type Partition struct {
 
 	// resignedAt is the log start offset with which the replica last gave up its leadership for a prefix, or 0. The repair goroutine owns it.
 	resignedAt kafka.Offset
+	// repairFailure is the error of the last attempt to rebuild the replica, or nil. Only the repair goroutine stores it.
+	repairFailure atomic.Pointer[error]
 }
 
 // Name returns the topic name and partition number.

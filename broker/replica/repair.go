@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -191,16 +192,26 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		}
 		err = r.runCopy(ctx, p, remedy)
 	}
+	if errors.Is(err, rebuild.ErrFull) {
+		p.rebuild.DropRepair() // free the disk space for other partitions
+		if a.Stale && rest.failures >= failuresBeforeDrop {
+			obstacle := p.dropOutdated(ctx)
+			if obstacle == nil {
+				r.finish(p)
+				return
+			}
+			err = fmt.Errorf("%w; %w", err, obstacle)
+		}
+	}
 	switch {
 	case err == nil:
-		delete(r.backoffs, p)
+		r.finish(p)
 		r.ps.logger.Info("repaired "+subject, "partition", p.name)
 	case ctx.Err() != nil, errors.Is(err, rebuild.ErrLeaderChanged), errors.Is(err, errInterrupted):
+		p.repairFailure.Store(nil)
 		rest.failures = 0 // The copy was running, so an earlier failure is over.
 	default:
-		if errors.Is(err, rebuild.ErrFull) {
-			p.rebuild.DropRepair() // free the disk space for other partitions
-		}
+		p.repairFailure.Store(&err)
 		rest.failures++
 		rest.untilMs = r.ps.nowMs() + backoff.Schedule{Initial: time.Second, Max: aging.Scale(maxRepairBackoff)}.Delay(rest.failures).Milliseconds()
 		if why := err.Error(); why != rest.why {
@@ -208,6 +219,12 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 			r.ps.logger.Warn("cannot repair "+subject+", will retry", "partition", p.name, "error", err)
 		}
 	}
+}
+
+// finish forgets the failures of a replica that needs no further attempt.
+func (r *repairs) finish(p *Partition) {
+	delete(r.backoffs, p)
+	p.repairFailure.Store(nil)
 }
 
 // repairState returns the state that decides whether a partition needs repair. A partition that is moving to another log directory is not repaired.

@@ -9,7 +9,8 @@
 // starts after a remote segment, as a new follower does. Package replica decides when a repair starts, because that involves the leadership and the ISR.
 //
 // The invariant is that the swap loses no record. Each record of the old log is in the copy, has been rightly deleted, or has been set aside by the
-// [TruncationGuard]. Until the swap, only the old log is visible to clients and other brokers, and it keeps serving.
+// [TruncationGuard]. Until the swap, only the old log is visible to clients and other brokers, and it keeps serving. If the disk cannot hold both, package
+// replica may drop an outdated log instead.
 //
 // A copy makes these transitions:
 //

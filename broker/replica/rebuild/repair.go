@@ -22,7 +22,7 @@ var (
 	// ErrLeaderChanged stops a copy from fetching because the leader has changed or may have changed. The copy continues with the new leader.
 	ErrLeaderChanged = errors.New("the partition leader has changed")
 	// ErrFull means that the caller should abandon the repair to free disk space.
-	ErrFull = errors.New("not enough disk space in the log directory for a repair copy")
+	ErrFull = errors.New("the repair copy does not fit in the log directory")
 	// errWaitsForSpace replaces ErrFull for a copy that was fetched as the replica and has all committed records. Such a copy must not be dropped,
 	// because the replica may be in the ISR on the strength of it and has those records nowhere else.
 	errWaitsForSpace = errors.New("not enough disk space in the log directory; the repair copy is kept until space is freed")
@@ -130,7 +130,10 @@ func (r *Replica) repairLog(ctx context.Context, leader kafka.BrokerID) (*storag
 	if s := r.p.State(); moving || s.Fault != nil && !s.Unopenable {
 		return nil, fmt.Errorf("partition %s is being moved or was removed from this broker", name)
 	}
-	if err := r.dirs.Moves.BeginRepair(name, r.p.TopicID(), leaderBytes); err != nil {
+	switch err := r.dirs.Moves.BeginRepair(name, r.p.TopicID(), leaderBytes); {
+	case errors.Is(err, storage.ErrNoSpace):
+		return nil, fmt.Errorf("%w: %w", ErrFull, err)
+	case err != nil:
 		return nil, err
 	}
 	return r.dirs.Moves.Future(name)

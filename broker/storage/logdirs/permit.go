@@ -60,6 +60,21 @@ func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
 	return func(*directory) (deletion.Permit, bool) { return permit, true }, true
 }
 
+// ConfirmByController returns nil once this broker has applied all metadata that was committed before the call. Unlike a permit, it accepts no substitute for
+// a controller's confirmation.
+func (r *Retention) ConfirmByController(ctx context.Context) error {
+	if r.o.Metadata == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	c, err := r.o.Metadata.Confirm(ctx)
+	if err == nil && c.Assumed {
+		return errors.New("the active controller runs Apache Kafka, which confirms no metadata")
+	}
+	return err
+}
+
 // confirmationOverdue reports whether the last confirmation has left a warning, which only another one can end.
 func (r *Retention) confirmationOverdue() bool {
 	r.mu.Lock()
