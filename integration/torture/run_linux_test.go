@@ -56,6 +56,7 @@ func (j job) perform(t *testing.T) {
 	r.leftovers.Cluster = main
 	s.Must(site.RetryFor(ctx, time.Minute, r.converge))
 	s.Must(r.system.CreateTopics(ctx))
+	r.system.CrowdDisks()
 	if j.Plan.Layout.Mirror {
 		r.system.Mirror = mirrored.Start(ctx, main, j.Plan.Seed)
 	}

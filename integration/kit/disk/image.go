@@ -33,6 +33,9 @@ type Image struct {
 	dir, file   string
 	device      uint64 // identifies the mounted file system
 	stopFilling func() // nil unless the image is full
+	// ballast is nil until SetBallast is called.
+	ballast      *os.File
+	ballastBytes int64
 
 	mu     sync.Mutex
 	frozen bool
@@ -68,6 +71,7 @@ func MountImage(t testing.TB, dir string) *Image {
 	t.Cleanup(func() {
 		thawing.Wait()
 		m.Free()
+		m.closeBallast()
 	})
 	return m
 }

@@ -28,12 +28,15 @@ func (m *Image) LosePower() {
 	if err := m.shutDown(); err != nil {
 		m.t.Fatalf("shut down the file system at %s: %v", m.dir, err)
 	}
+	m.closeBallast()
 	m.await("unmount", func() error { return syscall.Unmount(m.dir, 0) })
 	m.await("detach", m.detached)
 	if err := mountLoop(m.file, m.dir); err != nil {
 		m.t.Fatal(err)
 	}
-	m.device = deviceOf(m.t, m.dir)
+	if m.device = deviceOf(m.t, m.dir); m.ballastBytes > 0 {
+		m.SetBallast(m.ballastBytes)
+	}
 }
 
 func (m *Image) shutDown() error {

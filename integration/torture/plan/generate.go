@@ -29,6 +29,7 @@ func Generate(seed uint64, length time.Duration, kinds []Kind) Plan {
 		SeparateControllers: oneIn(4), FourthBroker: oneIn(2), Racks: oneIn(3), TwoLogDirs: oneIn(3), HostNames: oneIn(2),
 		Tiered: !oneIn(3), Unflushed: oneIn(4), Balancer: oneIn(2), Mirror: oneIn(3),
 	}}
+	p.Layout.Crowded = seed%3 == 1 && !p.Layout.Mirror // A mirror would double the load of the large topic.
 	// Some seeds restart no node, because a restart hides a leak. The others omit some destructive kinds, because one fault can hide the next.
 	steady := oneIn(8)
 	kinds = filter(kinds, func(k Kind) bool {

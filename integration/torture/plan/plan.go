@@ -25,6 +25,7 @@ type Layout struct {
 	Unflushed           bool // the cluster has opted out of flushing
 	Balancer            bool // the balancer is in auto mode
 	Mirror              bool
+	Crowded             bool // the brokers' disks stay 50 to 97% full
 }
 
 // Round is a period of overlapping steps. After it, the cluster must converge, and is audited.

@@ -99,6 +99,7 @@ func attendNode(ctx context.Context, n *site.Node, h site.Health) {
 		return
 	}
 	defer n.DiskAccess.Unlock()
+	makeRoom(n, h)
 	s, refusal, metadata := n.Cluster.Site, n.TakeRefusal(), filepath.Join(n.Disks[0].Dir, site.MetadataDir)
 	reports := func(kind string) bool {
 		return slices.ContainsFunc(h.All(), func(f health.Finding) bool { return f.Kind == kind && slices.Contains(f.ReportedBy, n.ID) })

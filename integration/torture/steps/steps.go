@@ -75,6 +75,7 @@ var kinds = slices.Concat(
 	processFaults,
 	networkFaults,
 	diskFaults,
+	crowding,
 	corruptions,
 	topicActions,
 	clusterActions,

@@ -39,14 +39,18 @@ var (
 // CreateTopics creates the topics with which a run starts.
 func (sys *System) CreateTopics(ctx context.Context) error {
 	tiered := sys.Main.Layout.Tiered
-	for _, spec := range []workload.Spec{
+	specs := []workload.Spec{
 		{Name: "events", Partitions: 2, Retention: oneDay},
 		{Name: "history", Partitions: 2, Retention: history.Forever, Tiered: tiered},
 		{Name: "table", Partitions: 2, Retention: history.Forever, Compacted: true},
 		{Name: "cache", Partitions: 1, Retention: oneWeek, Compacted: true},
 		sys.nextDisposable(),
 		sys.nextDisposable(),
-	} {
+	}
+	if sys.Main.Layout.Crowded {
+		specs = append(specs, workload.Spec{Name: workload.BulkTopic, Partitions: 1, Retention: history.Forever, Compacted: true})
+	}
+	for _, spec := range specs {
 		if _, err := sys.Topics.Create(ctx, spec); err != nil {
 			return err
 		}

@@ -75,14 +75,11 @@ type sender struct {
 }
 
 func (s sender) send(ctx context.Context, t *Topic, p *history.Partition, done func(error)) {
-	key, tombstone := t.keys.next(s.rand, p.Index, s.transaction == nil)
-	record := history.Record{Key: key, Timestamp: time.Now().Truncate(time.Millisecond)}
-	if !tombstone {
-		record.Value = newValue(s.rand, !t.Compacted)
-	}
+	record := history.Record{Timestamp: time.Now().Truncate(time.Millisecond)}
+	record.Key, record.Value = t.nextRecord(s.rand, p.Index, s.transaction == nil)
 	id := p.Sending(record, s.producer, s.transaction)
 	s.client.Produce(ctx, &kgo.Record{
-		Topic: t.Name, Partition: p.Index, Key: []byte(key), Value: record.Value, Timestamp: record.Timestamp,
+		Topic: t.Name, Partition: p.Index, Key: []byte(record.Key), Value: record.Value, Timestamp: record.Timestamp,
 		Headers: []kgo.RecordHeader{{Key: "id", Value: fmt.Append(nil, id)}},
 	}, func(sent *kgo.Record, err error) {
 		if err == nil {
@@ -90,6 +87,18 @@ func (s sender) send(ctx context.Context, t *Topic, p *history.Partition, done f
 		}
 		done(err)
 	})
+}
+
+// nextRecord returns a nil value for a tombstone.
+func (t *Topic) nextRecord(r *rand.Rand, partition int32, mayMove bool) (key string, value []byte) {
+	if t.bulk() {
+		return t.nextBulkRecord(r)
+	}
+	key, tombstone := t.keys.next(r, partition, mayMove)
+	if tombstone {
+		return key, nil
+	}
+	return key, newValue(r, !t.Compacted)
 }
 
 func newValue(r *rand.Rand, mayBeLarge bool) []byte {

@@ -6,9 +6,11 @@ package workload
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -64,6 +66,9 @@ func (s Spec) Configs() map[string]*string {
 	case s.Compacted:
 		configs["cleanup.policy"] = new("compact")
 	}
+	if s.bulk() {
+		maps.Copy(configs, bulkConfigs())
+	}
 	return configs
 }
 
@@ -79,6 +84,7 @@ type Topic struct {
 	RequestsInFlight bool
 
 	keys        keyWindow
+	bulkRecords atomic.Int64
 	stopClients func()
 }
 
@@ -116,6 +122,9 @@ func (ts *Topics) Create(ctx context.Context, spec Spec) (*Topic, error) {
 	policy := history.Policy{Retention: spec.Retention}
 	if spec.Compacted {
 		policy.Tombstones = age.Day
+	}
+	if spec.bulk() {
+		policy.Tombstones = bulkTombstones
 	}
 	t := &Topic{Spec: spec, ID: kafka.TopicID(created.ID), Cluster: ts.Cluster, Model: ts.Model.NewTopic(spec.Name, policy)}
 	t.Model.Grow(spec.Partitions)

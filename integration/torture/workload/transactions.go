@@ -64,7 +64,7 @@ func (w *Transactions) producers() func(context.Context) {
 func (w *Transactions) transact(ctx context.Context, s sender) error {
 	ctx, cancel := context.WithTimeout(ctx, DeliveryTimeout)
 	defer cancel()
-	topics := w.Topics.Where(func(t *Topic) bool { return !t.Disposable })
+	topics := w.Topics.Where(func(t *Topic) bool { return !t.Disposable && !t.bulk() })
 	if len(topics) == 0 {
 		return nil
 	}
