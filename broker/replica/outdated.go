@@ -80,6 +80,10 @@ func (p *Partition) askHolders(ctx context.Context, state *image.Partition, from
 // restartOutdated removes all records of a follower. The caller must hold role exclusively.
 func (p *Partition) restartOutdated(l *storage.Log) error {
 	p.owner.logger.Warn("dropping an outdated replica, because its rebuild needs the disk space", "partition", p.name, "bytes", l.Size())
+	l.SetHighWatermark(l.LogStart())
+	if err := p.owner.dirs.SaveHighWatermark(p.name); err != nil { // After a crash, the old value would count as evidence of a loss.
+		return err
+	}
 	if err := p.do(core.LogChange{Restart: true, To: l.LogStart(), HighWatermark: l.LogStart()}, nil); err != nil {
 		return p.owner.failed(p, err)
 	}

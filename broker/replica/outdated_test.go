@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"kvorum/broker/storage"
+	"kvorum/broker/storage/checkpoint"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/batch"
 )
@@ -19,7 +21,7 @@ func newOutdatedPair(t *testing.T) (*pair, *disk) {
 	w, d := newKeyedPair(t), newDisk(t)
 	w.follower.disks = map[string]*diskspace.Disk{"/logs": d.Disk}
 	w.restart(t, false)
-	w.publish(isr("orders", 0, other, third), topicConfig("orders", "delete.retention.ms", "0"),
+	w.publish(topicConfig("orders", "delete.retention.ms", "0"),
 		&record.RegisterBrokerRecord{BrokerID: third, BrokerEpoch: epochOf(third), IncarnationID: kafka.UUID{3},
 			EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker3", Port: 9092}}})
 	b := batch.NewBuilder(batch.Compression{})
@@ -28,6 +30,8 @@ func newOutdatedPair(t *testing.T) (*pair, *disk) {
 	must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: 1000}, in, nil)[0].Err)
 	w.leader.mustProduce("orders", 10)
 	l := w.leader.led("orders").Log()
+	w.leader.publish(broker(self, true)) // The high watermark would wait for a follower that may rejoin.
+	w.publish(isr("orders", 0, other, third))
 	w.third(l.LogEnd())
 	must(t, l.Roll(1000))
 	l.Deletions().ExpireLaggingFetches(math.MaxInt64)
@@ -40,7 +44,7 @@ func newOutdatedPair(t *testing.T) (*pair, *disk) {
 	if w.sync(t); !w.replica(t).stale() {
 		t.Fatalf("the follower has missed no purge; the leader has %+v and the high watermark %d", l.Deletions().Note(), l.HighWatermark())
 	}
-	d.set(d.Status().NeedFree + w.replica(t).Log().Size() - 1)
+	d.set(d.Status().NeedFree + l.Size() - 1)
 	return w, d
 }
 
@@ -56,7 +60,11 @@ func (w *pair) retryRepair(t *testing.T) {
 
 func TestOutdatedReplicaIsDroppedIfItsRebuildDoesNotFit(t *testing.T) {
 	w, _ := newOutdatedPair(t)
+	must(t, w.follower.dirs.SaveHighWatermark(tp("orders", 0)))
 	w.retryRepair(t)
+	if saved, err := vfs.ReadStart(w.follower.fs, "/logs/"+checkpoint.HighWatermark, 1<<10); err != nil || !strings.Contains(string(saved), "orders 0 0 ") {
+		t.Errorf("a crash would make the dropped records look lost: the checkpoint has %q, %v", saved, err)
+	}
 	w.sync(t)
 	got, want := w.replica(t).Log(), w.leader.led("orders").Log()
 	if w.replica(t).stale() || got.Size() != want.Size() || got.LogEnd() != want.LogEnd() || got.Deletions().Note().Overcompacted() {
@@ -64,6 +72,14 @@ func TestOutdatedReplicaIsDroppedIfItsRebuildDoesNotFit(t *testing.T) {
 	}
 	if problems := append(w.follower.ps.IncompleteProblems(), w.follower.ps.TruncationGuard().Problems()...); len(problems) > 0 {
 		t.Errorf("got the problems %+v", problems)
+	}
+}
+
+func TestRebuildNeedsSpaceOnlyForTheLeadersLog(t *testing.T) {
+	w, d := newOutdatedPair(t)
+	d.set(d.Status().NeedFree + w.leader.led("orders").Log().Size())
+	if w.maybeRepair(t); w.replica(t).stale() {
+		t.Errorf("the follower was not rebuilt: %+v", w.repairs.backoffs[w.replica(t)])
 	}
 }
 

@@ -197,7 +197,7 @@ func (w *pair) sync(t *testing.T) {
 		if err := p.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if len(data) == 0 && got.Diverging.Epoch == kafka.NoEpoch {
+		if (len(data) == 0 || p.stale()) && got.Diverging.Epoch == kafka.NoEpoch {
 			return
 		}
 	}

@@ -43,7 +43,7 @@ type cleaning struct {
 // the offset up to which the log is now compacted, which is earlier than r.End if the keys do not fit in the offset map. It also returns the files of
 // the replaced segments, even on error, and the caller deletes them later. The caller must not run two calls of Compact or Shorten concurrently.
 //
-// Compact works in steps that fit on the disk. It returns ErrNoSpace if even the smallest step does not.
+// Compact works in steps that fit on the disk. It returns ErrNoSpace if even the smallest step does not, and ErrSegmentInUse if a read prevents it.
 func (l *Log) Compact(ctx context.Context, r DirtyRange, o CleanerOptions, throttle Throttle, nowMs int64) (kafka.Offset, []string, error) {
 	c := &cleaning{l: l, nowMs: nowMs, r: r, o: o, throttle: throttle}
 	end, replaced, err := c.clean(ctx)
@@ -172,8 +172,28 @@ func (c *cleaning) step(wanted int64) int64 {
 	if step := disk.Step(); step >= wanted || len(c.replaced) == 0 {
 		return step
 	}
-	c.replaced = slices.DeleteFunc(c.replaced, func(path string) bool { return c.l.dir.FS.Remove(path) == nil }) // The caller retries the others.
+	c.deleteReplaced()
 	return disk.Step()
+}
+
+func (c *cleaning) deleteReplaced() {
+	c.replaced = slices.DeleteFunc(c.replaced, func(path string) bool { return c.l.dir.FS.Remove(path) == nil }) // The caller retries the others.
+}
+
+// endStep releases the reservation that rewrite has made. If the disk needs space, it first deletes the replaced files.
+func (c *cleaning) endStep() {
+	if disk := c.l.options.Disk; disk != nil && disk.Refresh().Shortfall() > 0 {
+		c.deleteReplaced()
+	}
+	c.space.Release()
+	c.space = nil
+}
+
+// replace swaps in a segment for a group.
+func (c *cleaning) replace(s *segment, group []*segment, purgedEnd kafka.Offset) error {
+	paths, err := c.swap(s, group, purgedEnd)
+	c.replaced = append(c.replaced, paths...)
+	return err
 }
 
 // nextGroup returns the segments from a base offset on that become one segment, and the offset after them. A group exceeds neither the size limits of a
@@ -207,12 +227,11 @@ func (c *cleaning) nextGroup(ctx context.Context, from kafka.Offset) (group []*s
 }
 
 // rewrite reserves the disk space for a group of segments without its first bytes, and creates the .cleaned files of a segment with a base offset. It makes
-// them durable once fill has written the batches, and removes them after an error.
+// them durable once fill has written the batches, and removes them after an error. The caller must call endStep.
 func (c *cleaning) rewrite(base kafka.Offset, group []*segment, skipped int64, fill func(*segment) error) (_ *segment, err error) {
 	if c.space, err = c.l.options.Disk.Reserve(diskspace.Reclaim, sizeOf(group)-skipped); err != nil {
 		return nil, err
 	}
-	defer c.space.Release()
 	s, err := createSegment(c.l.dir, base, logfile.Cleaned, c.nowMs)
 	if err != nil {
 		return nil, err
@@ -229,6 +248,7 @@ func (c *cleaning) rewrite(base kafka.Offset, group []*segment, skipped int64, f
 
 // cleanGroup writes the surviving records of a group of segments to one new segment, which then replaces the group.
 func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group []*segment) error {
+	defer c.endStep()
 	f.PurgeLimit, f.PurgedEnd = c.l.deletions.purgeLimit(), 0
 	cleaned, err := c.rewrite(group[0].base, group, 0, func(to *segment) error {
 		f.Transactions.Ended = to.aborted.Add
@@ -242,9 +262,7 @@ func (c *cleaning) cleanGroup(ctx context.Context, f *compaction.Filter, group [
 	if err != nil {
 		return err
 	}
-	paths, err := c.swap(cleaned, group, f.PurgedEnd)
-	c.replaced = append(c.replaced, paths...)
-	return err
+	return c.replace(cleaned, group, f.PurgedEnd)
 }
 
 // cleanSegment appends the surviving records of segment s to segment to.

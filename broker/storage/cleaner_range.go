@@ -17,7 +17,7 @@ type DirtyRange struct {
 	End   kafka.Offset // base offset of the first uncleanable segment
 	// CleanBytes is the size before First, and DirtyBytes is the size between First and End.
 	CleanBytes, DirtyBytes int64
-	// ActiveBytes is the size of the active segment, which a roll would make dirty.
+	// ActiveBytes is the size of the active segment, which a roll would make dirty. It is 0 if an earlier segment cannot be compacted yet.
 	ActiveBytes int64
 	// ReclaimBytes is positive if the disk needs space. That many dirty bytes are then worth a compaction, whatever their ratio.
 	ReclaimBytes int64
@@ -60,7 +60,6 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 		return r, nil
 	}
 	closed := all[:len(all)-1]
-	r.ActiveBytes = all[len(all)-1].size.Load()
 	if disk := l.options.Disk; disk != nil && disk.Status().Shortfall() > 0 {
 		r.ReclaimBytes = max(disk.Status().NeedFree/reclaimFraction, minFreed)
 	}
@@ -100,6 +99,9 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 		} else {
 			r.DirtyBytes += s.size.Load()
 		}
+	}
+	if active := all[len(all)-1]; r.End == active.base {
+		r.ActiveBytes = active.size.Load()
 	}
 	if r.End < r.First { // The range lies within one segment, so there is nothing to do.
 		r.DirtyBytes, r.overdue = 0, false

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/broker/storage/internal/filecache"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -135,8 +136,11 @@ func markDeleted(segments []*segment) ([]string, error) {
 
 // renameFrom replaces the suffix from with the suffix to on all files of the segment. A segment without aborted transactions has no transaction index
 // file, so only the recorded path of that index changes.
-func (s *segment) renameFrom(from, to string) error {
-	for _, h := range s.files() {
+func (s *segment) renameFrom(from, to string) error { return s.rename(s.files(), from, to) }
+
+// rename is renameFrom for some of the files.
+func (s *segment) rename(files []*filecache.File, from, to string) error {
+	for _, h := range files {
 		path := strings.TrimSuffix(h.Name(), from) + to
 		err := h.Rename(path)
 		if errors.Is(err, errNotExist) && h == s.aborted.File() {

@@ -33,7 +33,8 @@ type crashSim struct {
 
 	images, lossy int
 	busy          bool
-	// recovered makes further checks on the log of each image. It may be nil.
+	// crashed and recovered make further checks on each image, before and after its recovery. They may be nil.
+	crashed   func(name string, image vfs.FS)
 	recovered func(name string, l *Log)
 }
 
@@ -88,6 +89,9 @@ func (x *crashSim) check(name string, image *pebblevfs.MemFS, point kafka.Offset
 	o := x.o
 	o.Files, o.RecoveryPoint, o.LogStart = NewFiles(image, 4), point, x.start
 	ownerOf(&o).lower = nil
+	if x.crashed != nil {
+		x.crashed(name, image)
+	}
 	l, err := Open(o)
 	if err != nil {
 		t.Fatalf("%s: %v", name, err)

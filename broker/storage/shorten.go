@@ -144,7 +144,7 @@ func (l *Log) Shorten(ctx context.Context, x Excess, nowMs int64) ([]string, err
 	return paths, abortedIfGone(err)
 }
 
-func (c *cleaning) shorten(ctx context.Context, x Excess) (_ []string, err error) {
+func (c *cleaning) shorten(ctx context.Context, x Excess) ([]string, error) {
 	if all := *c.l.segments.Load(); len(all) < 2 || all[0] != x.segment {
 		return nil, ErrRewriteAborted
 	}
@@ -156,10 +156,11 @@ func (c *cleaning) shorten(ctx context.Context, x Excess) (_ []string, err error
 		return nil, err
 	}
 	short, err := c.copySuffix(ctx, s, batchscan.Cursor{Position: x.Bytes, Offset: x.start}, s.base)
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = c.replace(short, []*segment{s}, 0)
 	}
-	return c.swap(short, []*segment{s}, 0)
+	c.endStep()
+	return c.replaced, err
 }
 
 // dropShortened removes a first segment of which nothing remains.

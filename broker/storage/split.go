@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"kvorum/broker/storage/internal/batchscan"
+	"kvorum/broker/storage/internal/index"
 	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/manifest"
 	"kvorum/internal/clock"
@@ -22,7 +23,7 @@ import (
 //
 //  1. The new segment is written to .cleaned files, which Open discards.
 //  2. The manifest records the split.
-//  3. The files get their names. From here on, Open completes the split (see finishSplit).
+//  3. The indexes get their names, and then the segment file. From here on, Open completes the split (see finishSplit).
 //  4. The old segment is truncated, and the manifest ends the split.
 
 const (
@@ -33,8 +34,8 @@ const (
 	maxPieces = 1024
 )
 
-// errSegmentInUse postpones the truncation of a segment, because a reader would take it for corruption.
-var errSegmentInUse = errors.New("the segment is being read")
+// ErrSegmentInUse postpones a split, because a reader would take the truncation for corruption.
+var ErrSegmentInUse = errors.New("the segment is being read")
 
 // fit splits an inactive segment until at most one step of it remains from a position on, or one batch. It returns the segment that then has the base offset.
 func (c *cleaning) fit(ctx context.Context, s *segment, position int64) (*segment, error) {
@@ -47,7 +48,11 @@ func (c *cleaning) fit(ctx context.Context, s *segment, position int64) (*segmen
 		if rest/maxPieces > step {
 			return nil, fmt.Errorf("split %s: %w", s.log.Name(), ErrNoSpace)
 		}
-		cut, err := c.findCut(s, s.size.Load()-step/4*3) // A piece should still fit if the free space shrinks a little.
+		target := s.size.Load() - step/4*3 // A piece should still fit if the free space shrinks a little.
+		cut, err := c.findCut(s, target)
+		if errors.Is(err, index.ErrCorrupt) && c.l.derived.reindex(s, err) == nil { // Apache Kafka 3 writes entries that do not match their batches.
+			cut, err = c.findCut(s, target)
+		}
 		if err != nil || cut.Position <= position {
 			return s, err
 		}
@@ -90,6 +95,7 @@ func (c *cleaning) findCut(s *segment, position int64) (cut batchscan.Cursor, er
 
 // split moves the batches after a boundary to a new segment, and returns the segment that has the others.
 func (c *cleaning) split(ctx context.Context, s *segment, cut batchscan.Cursor) (*segment, error) {
+	defer c.endStep()
 	tail, err := c.copySuffix(ctx, s, cut, cut.Offset)
 	if err != nil {
 		return nil, err
@@ -99,11 +105,8 @@ func (c *cleaning) split(ctx context.Context, s *segment, cut batchscan.Cursor) 
 		if head != nil {
 			return head, err
 		}
-		if !errors.Is(err, errSegmentInUse) {
+		if !errors.Is(err, ErrSegmentInUse) || waited >= maxReaderWait || !clock.Sleep(ctx, readerPollInterval) {
 			return nil, errors.Join(err, tail.remove())
-		}
-		if waited >= maxReaderWait || !clock.Sleep(ctx, readerPollInterval) {
-			return nil, errors.Join(ErrRewriteAborted, tail.remove())
 		}
 	}
 }
@@ -131,6 +134,9 @@ func (c *cleaning) copySuffix(ctx context.Context, s *segment, from batchscan.Cu
 // swapSplit replaces a segment with its first size bytes and with tail. head is nil if nothing has changed. Otherwise an error has taken the log offline.
 func (c *cleaning) swapSplit(old, tail *segment, size int64) (head *segment, err error) {
 	l := c.l
+	if old.log.InUse() { // This saves the locks and the fsync.
+		return nil, ErrSegmentInUse
+	}
 	l.flushing.Lock()
 	defer l.flushing.Unlock()
 	if err := l.dir.releaseWAL(); err != nil {
@@ -144,7 +150,7 @@ func (c *cleaning) swapSplit(old, tail *segment, size int64) (head *segment, err
 		return nil, ErrRewriteAborted
 	}
 	if !old.log.InvalidateIfIdle() {
-		return nil, errSegmentInUse
+		return nil, ErrSegmentInUse
 	}
 	// A read of head waits for the locks, because the file does not have the expected size yet.
 	head = old.prefix(l.dir, size)
@@ -174,7 +180,9 @@ func (l *Log) persistSplit(head, tail *segment) error {
 	m.DeleteClosed()
 	for _, step := range []func() error{
 		l.dir.commit,
-		func() error { return tail.renameFrom(logfile.Cleaned, "") },
+		func() error { return tail.rename(tail.files()[1:], logfile.Cleaned, "") },
+		l.dir.Sync,
+		func() error { return tail.rename(tail.files()[:1], logfile.Cleaned, "") },
 		l.dir.Sync,
 		func() error { return head.truncate(size) },
 		func() error { return head.truncateIndexes(size, tail.base) },

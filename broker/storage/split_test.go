@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,8 +15,10 @@ import (
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 
+	"kvorum/broker/storage/internal/logfile"
 	"kvorum/broker/storage/internal/storagetest"
 	"kvorum/broker/storage/producer"
+	"kvorum/broker/storage/sidecar"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/testkit/testtier"
 	"kvorum/internal/vfs"
@@ -63,6 +66,11 @@ func TestCrashWhileASegmentIsSplit(t *testing.T) {
 	}
 	x.flush()
 	x.busy = false
+	x.crashed = func(name string, image vfs.FS) {
+		if r, err := verifyPartition(image, crashDir); err != nil || len(r.Findings) > 0 {
+			t.Fatalf("%s: `kvorum storage verify` reports %+v, %v", name, r.Findings, err)
+		}
+	}
 	x.recovered = func(name string, l *Log) {
 		if aborted, err := l.AbortedTransactions(0, 1); err != nil || len(aborted) != 1 || aborted[0].Last != 7 {
 			t.Fatalf("%s: got the aborted transactions %+v, %v", name, aborted, err)
@@ -71,6 +79,7 @@ func TestCrashWhileASegmentIsSplit(t *testing.T) {
 	if err := splitFirst(t.Context(), t, x.l, 12_000); err != nil {
 		t.Fatal(err)
 	}
+	x.crashed = nil // The append can be torn.
 	x.produce(9, 0, false, 100)
 	if x.recovered("the running log", x.l); x.l.SegmentCount() != 4 || x.images < 100 {
 		t.Errorf("got %d segments and %d images", x.l.SegmentCount(), x.images)
@@ -135,7 +144,7 @@ func TestSplitWaitsForReaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := splitFirst(t.Context(), t, l, 50_000); !errors.Is(err, ErrRewriteAborted) || l.SegmentCount() != 2 {
+		if err := splitFirst(t.Context(), t, l, 50_000); !errors.Is(err, ErrSegmentInUse) || l.SegmentCount() != 2 {
 			t.Fatalf("got %v and %d segments while a reader never finishes", err, l.SegmentCount())
 		}
 		if names := storagetest.ListAll(t, fsys, "/log"); slices.ContainsFunc(names, isTemporary) {
@@ -150,6 +159,40 @@ func TestSplitWaitsForReaders(t *testing.T) {
 			t.Errorf("the reader got %d of %d bytes, and the log has %d segments: %v", len(got), len(want), l.SegmentCount(), err)
 		}
 	})
+}
+
+func TestActiveSegmentIsRolledForSpaceOnlyIfItCanBeCompacted(t *testing.T) {
+	c := newCompacted(t, pebblevfs.NewMem())
+	c.l.options.Disk = diskWith(t, func() int64 { return 0 })
+	_ = c.l.options.Disk.Request(diskspace.Replicate, 1) // The refusal causes a shortfall.
+	config := c.l.Config()
+	config.MinCompactionLagMs = 1000
+	c.l.SetConfig(config)
+	for _, want := range []bool{true, false} {
+		c.append(t, plainBuilder(), -1, []record{{key: "k", value: strings.Repeat("v", 2*minFreed), ms: c.nowMs}})
+		if r, err := c.l.DirtyRange(0, c.nowMs); err != nil || r.NeedsRoll(config) != want {
+			t.Errorf("got %+v, %v; want a roll: %t", r, err, want)
+		}
+		if err := c.l.Roll(c.nowMs); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSegmentWithAnApacheKafka3IndexIsSplit(t *testing.T) {
+	x := newTiered(t)
+	where, err := x.Locate(12)
+	x.must(err)
+	x.stop(true)
+	x.remove(sidecar.Manifest.With(""))
+	x.overwrite(logfile.Name(10, logfile.Index), string(binary.BigEndian.AppendUint64(nil, 9<<32|uint64(where.Position))))
+	x.open()
+	before, s := x.SegmentCount(), x.segmentAt(10)
+	x.options.Disk = diskWith(t, s.size.Load)
+	c := &cleaning{l: x.Log, nowMs: testNow, throttle: func(context.Context, int) error { return nil }}
+	if _, err := c.fit(t.Context(), s, 0); err != nil || x.SegmentCount() == before {
+		t.Errorf("got %d segments: %v", x.SegmentCount(), err)
+	}
 }
 
 // TestCompactionFitsInAFractionOfItsSegment compacts a segment that is 20 times as large as the free space, and of which half survives.

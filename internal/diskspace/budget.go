@@ -73,6 +73,8 @@ func (s Status) Shortfall() int64 {
 type Reservation struct {
 	disk *Disk
 	left int64
+	// borrowed is the size of a reservation for Reclaim until it is released, and otherwise 0.
+	borrowed int64
 }
 
 // Step measures the disk and returns Status.Step. A nil Disk has unlimited space.
@@ -93,9 +95,14 @@ func (d *Disk) Reserve(p Purpose, bytes int64) (*Reservation, error) {
 	if err := d.Request(p, bytes); err != nil {
 		return nil, err
 	}
+	r := &Reservation{disk: d, left: bytes}
+	if p == Reclaim {
+		r.borrowed = bytes
+	}
+	d.borrowed.Add(r.borrowed)
 	d.reserved.Add(bytes)
 	d.Refresh()
-	return &Reservation{disk: d, left: bytes}, nil
+	return r, nil
 }
 
 // Request returns the error that Reserve would return, without promising anything. A refused request raises Shortfall, so a later one may succeed.
@@ -144,10 +151,12 @@ func (r *Reservation) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Release returns the space that was not written. It may be called more than once.
+// Release returns the space that was not written. A writer that reclaims space should call it once it has deleted its input.
 func (r *Reservation) Release() {
-	if r != nil && r.left > 0 {
+	if r != nil {
 		r.Wrote(r.left)
+		r.disk.borrowed.Add(-r.borrowed)
+		r.borrowed = 0
 		r.disk.Refresh()
 	}
 }

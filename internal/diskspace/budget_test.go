@@ -33,6 +33,28 @@ func TestReservedSpaceCountsAsUsed(t *testing.T) {
 	}
 }
 
+func TestRewriteBorrowsItsSpaceUntilItIsReleased(t *testing.T) {
+	d := newFakeDisk(t, 102*mib).open(limits)
+	r, err := d.Reserve(Reclaim, 10*mib)
+	if r.Wrote(10 * mib); err != nil || d.Refresh().Borrowed != 10*mib {
+		t.Errorf("got %+v, %v", d.Status(), err)
+	}
+	if r.Release(); d.Status().Borrowed != 0 {
+		t.Errorf("got %+v after the release", d.Status())
+	}
+}
+
+func TestRejectedWritesDoNotRaiseTheThreshold(t *testing.T) {
+	d := newFakeDisk(t, 10*mib).open(Limits{MinFree: Automatic})
+	idle := d.Status().MinFree
+	for range 100 {
+		d.RecordWrite(100 * mib)
+	}
+	if got := d.Refresh().MinFree; got != idle {
+		t.Errorf("got a threshold of %s, want %s", Size(got), Size(idle))
+	}
+}
+
 func TestRefusedRequestAsksForReclamation(t *testing.T) {
 	s := newFakeDisk(t, 102*mib)
 	d := s.open(limits)

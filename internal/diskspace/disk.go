@@ -52,8 +52,9 @@ type Disk struct {
 	// spent is the number of bytes that writers have reported since the last measurement. writeFailed is set if a write has run out of space since then.
 	spent       atomic.Int64
 	writeFailed atomic.Bool
-	// reserved is the sum of the reservations that have not been written yet. granting serializes new ones, and is acquired before mu.
-	reserved atomic.Int64
+	// reserved is the sum of the reservations that have not been written yet, and borrowed is Status.Borrowed.
+	reserved, borrowed atomic.Int64
+	// granting serializes new reservations, and is acquired before mu.
 	granting sync.Mutex
 	// wake (capacity 1) makes Run measure soon. changed is closed and replaced when the state changes.
 	wake    chan struct{}
@@ -100,6 +101,8 @@ type Status struct {
 	// Reserved is the part of Free that is promised to background work. Wanted is the largest reservation that was refused recently.
 	Reserved int64 `json:"-"`
 	Wanted   int64 `json:"-"`
+	// Borrowed is the space that rewrites have reserved or written, and will give back.
+	Borrowed int64 `json:"-"`
 	// Growth covers up to 15 minutes.
 	Growth Growth `json:"-"`
 
@@ -247,8 +250,12 @@ func (d *Disk) refresh(take bool) Status {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := d.o.Now()
-	d.rate.record(now, d.spent.Swap(0))
-	reserved := d.reserved.Load() // A write between this load and the measurement counts twice, which is the safe side.
+	written := d.spent.Swap(0)
+	if d.state != Enough { // The retries of rejected producers must not keep the threshold high.
+		written = 0
+	}
+	d.rate.record(now, written)
+	reserved, borrowed := d.reserved.Load(), d.borrowed.Load() // A write between these loads and the measurement counts twice, which is the safe side.
 	u, err := d.o.Measure(d.dir)
 	if err != nil {
 		d.warn("cannot measure disk usage", "directory", d.dir, "error", err)
@@ -265,7 +272,7 @@ func (d *Disk) refresh(take bool) Status {
 	s := &Status{
 		Directory: d.dir, State: d.state, Stalled: !d.stalled.IsZero() && now.Sub(d.stalled) < stalledFor, Free: u.Free, Total: u.Total,
 		MinFree: l.MinFree, NeedFree: l.Resume() + l.missing(d.reserve.held), Reserve: d.reserve.held,
-		Reserved: reserved, Wanted: d.wanted.at(now), Growth: d.history.record(now, u.Free+d.reserve.held), critical: l.critical(),
+		Reserved: reserved, Borrowed: borrowed, Wanted: d.wanted.at(now), Growth: d.history.record(now, u.Free+d.reserve.held), critical: l.critical(),
 	}
 	d.checkInodes(s, u)
 	d.pause = s.pollInterval(u)

@@ -130,14 +130,19 @@ func (d *Dirs) lowerRecoveryPoint(e *logEntry, to kafka.Offset) error {
 	return d.writeOffsets(dir, checkpoint.RecoveryPoint, offsets, false) // Concurrent truncations share one write.
 }
 
-// saveStart writes the log start offset checkpoint of the directory that contains a partition.
-func (d *Dirs) saveStart(p kafka.TopicPartition) error {
+// SaveHighWatermark writes the high watermark checkpoint of the directory that contains a partition.
+func (d *Dirs) SaveHighWatermark(p kafka.TopicPartition) error {
+	return d.saveCheckpoint(p, checkpoint.HighWatermark)
+}
+
+// saveCheckpoint writes the named checkpoint of the directory that contains a partition.
+func (d *Dirs) saveCheckpoint(p kafka.TopicPartition, name string) error {
 	e := d.entry(p)
 	if e == nil {
 		return fmt.Errorf("%s: %w", p, ErrNoLog)
 	}
-	if err := d.writeCheckpoint(e.parent, checkpoint.LogStart, false); err != nil {
-		return d.diskErrorf(e.parent, "checkpoint the log start offset of %s: %w", p, err)
+	if err := d.writeCheckpoint(e.parent, name, false); err != nil {
+		return d.diskErrorf(e.parent, "write %s for %s: %w", name, p, err)
 	}
 	return nil
 }

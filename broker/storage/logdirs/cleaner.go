@@ -18,9 +18,6 @@ import (
 	"kvorum/internal/vfs"
 )
 
-// maxPassDelay limits the total time for which Options.Pace delays one compaction, because other logs wait for the cleaner.
-const maxPassDelay = 5 * time.Minute
-
 // Cleaner compacts logs (LogCleaner). It also grants the claims that keep any two rewrites of one log apart. It is safe for concurrent use.
 type Cleaner struct {
 	*environment
@@ -128,19 +125,14 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 		return false // The next scan handles an error.
 	}
 	r.ClockLagMs = permit.MaxLagMs
-	// A log that needs several passes is rewritten in each of them, so no minimum rate that follows from its growth would keep up.
-	paced := c.o.Pace != nil && !e.outgrewOffsetMap.Load()
-	var delayed time.Duration
 	throttle := func(ctx context.Context, n int) error {
 		if !l.Config().Compacts() {
 			stop()
 		}
-		if paced && delayed < maxPassDelay {
-			from := c.o.Clock.Now()
+		if c.o.Pace != nil {
 			if err := c.o.Pace(ctx, n); err != nil {
 				return err
 			}
-			delayed += c.o.Clock.Now().Sub(from)
 		}
 		return c.throttle(ctx, n)
 	}
@@ -155,7 +147,7 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 	switch {
 	case errors.Is(err, storage.ErrRewriteAborted) || l.Err() != nil:
 		return all.Err() == nil && l.Err() == nil
-	case errors.Is(err, storage.ErrNoSpace): // The disk is reported as full, and another log may have smaller batches.
+	case errors.Is(err, storage.ErrNoSpace), errors.Is(err, storage.ErrSegmentInUse): // The other logs may still be able to free space.
 		return false
 	case vfs.NoSpace(err):
 		c.reportExhaustion(e.parent, "compaction is paused", err)
@@ -167,7 +159,6 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 		c.markUncleanable(l, r.DirtyBytes, err)
 		return true
 	}
-	e.outgrewOffsetMap.Store(end < r.End)
 	took := c.o.Clock.Now().Sub(from)
 	c.o.Logger.Info("compacted log", "partition", e.partition.String(), "from", int64(r.First), "to", int64(end),
 		"bytes_before", before, "bytes_after", l.Size(), "took", took)

@@ -211,8 +211,6 @@ type logEntry struct {
 	future    bool                        // in Moves.futures instead of Dirs.partitions
 	log       atomic.Pointer[storage.Log] // nil until first use
 	id        atomic.Pointer[idRecord]    // nil unless the inventory stands in for partition.metadata
-	// outgrewOffsetMap is true if the keys of the latest compaction did not fit in the offset map.
-	outgrewOffsetMap atomic.Bool
 	// ceiling limits the recovery point checkpoint while a future log takes this log's place, and would inherit that checkpoint in a crash.
 	ceiling atomic.Pointer[kafka.Offset]
 

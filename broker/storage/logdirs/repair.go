@@ -1,6 +1,7 @@
 package logdirs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -44,8 +45,8 @@ func (m *Moves) Repairing(p kafka.TopicPartition) bool {
 
 // BeginRepair creates an empty repair copy in the same directory as the log of a partition. That log is unaffected and need not be open. The
 // partition must not have a future log yet. The partition's owner fills the copy from the leader and then swaps it in with Finish, or with
-// FinishRepair if the log cannot be opened. Cancel removes the copy. BeginRepair returns storage.ErrNoSpace if there is not enough disk space for a copy as
-// large as the log, or as leaderBytes if that is larger. leaderBytes is 0 if the size of the leader's log is unknown.
+// FinishRepair if the log cannot be opened. Cancel removes the copy. BeginRepair returns storage.ErrNoSpace if there is not enough disk space for
+// leaderBytes. That is 0 if the size of the leader's log is unknown, and the size of the local log then takes its place.
 //
 // Unlike a move, a repair also starts while another directory is offline, or if the topic's name must be shortened in the copy's, because the replica
 // would otherwise stay out of sync. At worst, a restart then leaves a stray.
@@ -81,7 +82,7 @@ func (m *Moves) repairTarget(p kafka.TopicPartition, leaderBytes int64) (*direct
 	if err := e.parent.offline(); err != nil {
 		return nil, err
 	}
-	if err := e.parent.disk.Request(diskspace.Replicate, max(m.logs.describe(e).SizeBytes, leaderBytes)); err != nil {
+	if err := e.parent.disk.Request(diskspace.Replicate, cmp.Or(leaderBytes, m.logs.describe(e).SizeBytes)); err != nil {
 		return nil, fmt.Errorf("copy %s in log directory %s: %w", p, e.parent.Path, err)
 	}
 	return e.parent, nil

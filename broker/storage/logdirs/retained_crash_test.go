@@ -100,15 +100,16 @@ func TestDeletedTopicsArePurgedOnlyForSpaceThatIsNeeded(t *testing.T) {
 		percent int
 		want    int64
 	}{
-		"above the configured percentage":  {diskspace.Status{Free: 300}, 20, 0},
-		"below the configured percentage":  {diskspace.Status{Free: 150}, 20, 50},
-		"nearly full, with enough space":   {diskspace.Status{Free: 40, NeedFree: 20}, 0, 0},
-		"producers will soon be rejected":  {diskspace.Status{Free: 35, NeedFree: 20}, 0, 5},
-		"the free space is reserved":       {diskspace.Status{Free: 100, Reserved: 80, NeedFree: 20}, 0, 20},
-		"a purge makes a rebuild fit":      {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 280}, 0, 200},
-		"the rebuild does not fit anyway":  {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 281}, 0, 0},
-		"producers are rejected":           {diskspace.Status{Free: 10, State: diskspace.Low, NeedFree: 60}, 0, 110},
-		"producers are rejected on inodes": {diskspace.Status{Free: 500, State: diskspace.Low, NeedFree: 60}, 0, 1},
+		"above the configured percentage":    {diskspace.Status{Free: 300}, 20, 0},
+		"below the configured percentage":    {diskspace.Status{Free: 150}, 20, 50},
+		"nearly full, with enough space":     {diskspace.Status{Free: 40, NeedFree: 20}, 0, 0},
+		"producers will soon be rejected":    {diskspace.Status{Free: 35, NeedFree: 20}, 0, 5},
+		"the free space is reserved":         {diskspace.Status{Free: 100, Reserved: 80, NeedFree: 20}, 0, 20},
+		"a compaction will return the space": {diskspace.Status{Free: 35, Reserved: 10, Borrowed: 15, NeedFree: 20}, 0, 0},
+		"a purge makes a rebuild fit":        {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 280}, 0, 200},
+		"the rebuild does not fit anyway":    {diskspace.Status{Free: 100, NeedFree: 20, Wanted: 281}, 0, 0},
+		"producers are rejected":             {diskspace.Status{Free: 10, State: diskspace.Low, NeedFree: 60}, 0, 110},
+		"producers are rejected on inodes":   {diskspace.Status{Free: 500, State: diskspace.Low, NeedFree: 60}, 0, 1},
 	} {
 		c.s.Total = 1000
 		if got := max(retainedShortfall(c.s, c.percent, evictable), 0); got != c.want {

@@ -111,13 +111,14 @@ func (r *Retained) evictableBytes(selects func(*directory) bool) (bytes int64) {
 }
 
 // retainedShortfall returns how many bytes of retained logs to delete from a disk that has evictable bytes of them. They go later than anything that Shortfall
-// reclaims, and for a refused reservation only if they make it fit.
+// reclaims, and for a refused reservation only if they make it fit. The space of a running rewrite counts as free, because a purge cannot be undone.
 func retainedShortfall(s diskspace.Status, freePercent int, evictable int64) int64 {
-	missing := max(s.Total/100*int64(freePercent), diskspace.PurgeLevel*s.NeedFree) - s.Available()
-	if refused := s.NeedFree + s.Wanted - s.Available(); refused <= evictable {
+	free := s.Available() + s.Borrowed
+	missing := max(s.Total/100*int64(freePercent), diskspace.PurgeLevel*s.NeedFree) - free
+	if refused := s.NeedFree + s.Wanted - free; refused <= evictable {
 		missing = max(missing, refused)
 	}
-	if s.State != diskspace.Enough { // The disk may lack only inodes.
+	if s.State != diskspace.Enough && (s.Borrowed == 0 || s.LowOnInodes()) {
 		missing = max(missing, 1)
 	}
 	return missing

@@ -172,7 +172,7 @@ func (d *Dirs) DeleteRecords(p kafka.TopicPartition, to kafka.Offset) (kafka.Off
 	if err != nil {
 		return start, err
 	}
-	return start, d.saveStart(p)
+	return start, d.saveCheckpoint(p, checkpoint.LogStart)
 }
 
 // shortenAll deletes the excess of the first segments on the disks that need space. permits is the result of a confirmation that has just failed, or
@@ -207,7 +207,7 @@ func (r *Retention) shorten(ctx context.Context, e *logEntry, l *storage.Log, x 
 	switch err := r.replaceFirst(ctx, e, l, x, permit); {
 	case vfs.NoSpace(err):
 		r.reportExhaustion(e.parent, "retention is paused", err)
-	case errors.Is(err, storage.ErrNoSpace): // The disk is reported as full.
+	case errors.Is(err, storage.ErrNoSpace), errors.Is(err, storage.ErrSegmentInUse):
 	case err != nil && !errors.Is(err, storage.ErrRewriteAborted) && l.Err() == nil:
 		r.o.Logger.Warn("cannot shorten segment to free disk space", "partition", e.partition.String(), "error", err)
 	}

@@ -4,6 +4,7 @@ package verify
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"sort"
 	"strings"
@@ -115,16 +116,29 @@ func (v *verifier) segment(base kafka.Offset) error {
 	if err != nil {
 		return err
 	}
-	headers, err := v.batches(f, name, base)
+	limit, splitting := v.splitSize(base)
+	headers, err := v.batches(f, name, base, limit)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	v.report.Segments++
+	if v.report.Segments++; splitting { // The next start rebuilds the indexes.
+		return nil
+	}
 	return errors.Join(v.indexes(base, headers), v.recorded(base))
 }
 
-// batches checks the batches of a segment and their records. It stops at the first invalid header, because later batches cannot be located.
-func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchscan.Header, error) {
+// splitSize returns the size to which an interrupted split has yet to truncate a segment, if there is one. The batches after that are in the next segment too.
+func (v *verifier) splitSize(base kafka.Offset) (size int64, splitting bool) {
+	if s, ok := v.manifest.Split(); ok && s.Base == base {
+		if _, err := v.fs.Stat(v.fs.PathJoin(v.dir, logfile.Name(s.At, logfile.Log))); err == nil {
+			return s.Size, true
+		}
+	}
+	return math.MaxInt64, false
+}
+
+// batches checks the batches of a segment up to a size, and their records. It stops at the first invalid header, because later batches cannot be located.
+func (v *verifier) batches(f vfs.File, name string, base kafka.Offset, limit int64) ([]batchscan.Header, error) {
 	info, err := f.Stat()
 	if err != nil {
 		return nil, err
@@ -135,7 +149,7 @@ func (v *verifier) batches(f vfs.File, name string, base kafka.Offset) ([]batchs
 		v.checkGap(name, 0, v.end, base)
 	}
 	next := max(base, v.end)
-	for position := int64(0); position < info.Size(); {
+	for position := int64(0); position < min(info.Size(), limit); {
 		h, err := w.Next(position, info.Size())
 		if err != nil {
 			if !batchscan.IsCorrupt(err) {

@@ -160,6 +160,13 @@ func (h *File) Invalidate() error {
 	return h.closeFD()
 }
 
+// InUse reports whether the file has users.
+func (h *File) InUse() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.users > 0
+}
+
 // InvalidateIfIdle is like Invalidate for a file without unsynced writes, but does nothing and returns false if the file has users.
 func (h *File) InvalidateIfIdle() bool {
 	h.mu.Lock()
