@@ -23,6 +23,9 @@ import (
 // NeverDeleted is the check that the data of deleted topics and moved replicas is removed, or that health reports it.
 const NeverDeleted timeline.Check = "leftover-data"
 
+// restoreHold is how long a broker keeps a log for a pending restore, counted again from each start. It covers a request, so it is not scaled.
+const restoreHold = 2 * time.Minute
+
 // Leftovers tracks the partition directories and remote segments that belong to no replica.
 type Leftovers struct {
 	Cluster *site.Cluster
@@ -50,7 +53,7 @@ func (l *Leftovers) Audit(ctx context.Context) {
 	client, overdueBefore := l.Cluster.NewClient(), time.Now().Add(-2*age.Week)
 	defer client.Close()
 	var overdue []leftover
-	err := site.RetryFor(ctx, 2*age.Week, func(ctx context.Context) error {
+	err := site.RetryFor(ctx, restoreHold+2*age.Week, func(ctx context.Context) error {
 		found, err := l.find(ctx, kadm.NewClient(client))
 		if err != nil {
 			return err
