@@ -45,6 +45,11 @@ func (d *Dirs) reserve(p kafka.TopicPartition, topic kafka.TopicID, config stora
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e := d.partitions[p]; e != nil {
+		if e.parent.ID != where && !where.Reserved() { // The log may be an old copy, while the replica is in an offline directory.
+			if _, err := d.choose(where); err != nil {
+				return nil, err
+			}
+		}
 		return e, e.parent.offline()
 	}
 	if err := d.checkNotDuplicated(p); err != nil {

@@ -400,7 +400,7 @@ type Stored struct {
 func (d *Dirs) All() []Stored {
 	var all []Stored
 	for e := range d.entries {
-		if e.parent.failure.Load() == nil {
+		if e.parent.failure.Load() == nil && d.duplicates[e.partition] == nil { // ResolveDuplicates may be renaming the copies.
 			all = append(all, Stored{Partition: e.partition, Directory: e.parent.ID, Path: d.o.FS.PathJoin(e.parent.Path, e.name), Future: e.future})
 		}
 	}

@@ -2,6 +2,7 @@ package logdirs
 
 import (
 	"bytes"
+	"errors"
 	"slices"
 	"testing"
 
@@ -80,6 +81,17 @@ func TestOneCopyOfADuplicatedPartitionIsServedAndTheOtherIsRetained(t *testing.T
 			mustSucceed(t, d.Close(4))
 		})
 	}
+}
+
+func TestOldCopyIsNotServedWhileTheAssignedDirectoryIsOffline(t *testing.T) {
+	o, p := dirsOptions(t, pebblevfs.NewMem(), "/a", "/b"), part("orders", 0)
+	writeCopies(t, o, p, storedCopy{topicA, 1, 5}, storedCopy{topicA, 2, 12})
+	o.Directories[1].Err = errors.New("the disk has failed")
+	d := mustOpenDirs(t, o)
+	if _, err := d.Create(p, topicA, defaultConfig(), dirB); errcode.CodeOf(err) != errcode.KafkaStorageError {
+		t.Errorf("got %v, want KAFKA_STORAGE_ERROR", err)
+	}
+	mustSucceed(t, d.Close(2))
 }
 
 func TestFutureLogOfADuplicatedPartitionBecomesAStray(t *testing.T) {
