@@ -318,21 +318,27 @@ const retainedSyncTimeout = 30 * time.Second
 
 // hold prevents the brokers from removing a topic's retained logs, and waits until those logs are fsynced.
 func (k *retainedTopics) hold(ctx context.Context, id kafka.TopicID) (*retainedTopics, error) {
-	for deadline := time.Now().Add(retainedSyncTimeout); ; {
-		held, err := queryRetained(ctx, k.access, protocol.DeletedTopicsQuery{Do: protocol.HoldDeleted, TopicID: id}, "")
-		if err != nil {
-			return nil, err
-		}
-		safe := true
-		for _, t := range held.topics {
-			for _, logs := range t.logs {
-				safe = safe && (t.ID != id || !slices.ContainsFunc(logs, func(l retainedLog) bool { return !l.Synced }))
-			}
-		}
-		if safe || time.Now().After(deadline) || !clock.Sleep(ctx, holdPollInterval) {
-			return held, ctx.Err()
+	return awaitSynced(ctx, id, func() (*retainedTopics, error) {
+		return queryRetained(ctx, k.access, protocol.DeletedTopicsQuery{Do: protocol.HoldDeleted, TopicID: id}, "")
+	})
+}
+
+// awaitSynced repeats a query until it shows that all retained logs of a topic are fsynced. The timeout starts after the first query, which a hung broker can
+// prolong, and which cannot show its own hold as durable.
+func awaitSynced(ctx context.Context, id kafka.TopicID, query func() (*retainedTopics, error)) (*retainedTopics, error) {
+	held, err := query()
+	for deadline := time.Now().Add(retainedSyncTimeout); err == nil && !held.synced(id) && time.Now().Before(deadline); held, err = query() {
+		if !clock.Sleep(ctx, holdPollInterval) {
+			return nil, ctx.Err()
 		}
 	}
+	return held, err
+}
+
+func (k *retainedTopics) synced(id kafka.TopicID) bool {
+	return !slices.ContainsFunc(k.topics, func(t *DeletedTopic) bool {
+		return t.ID == id && slices.ContainsFunc(slices.Concat(t.logs...), func(l retainedLog) bool { return !l.Synced })
+	})
 }
 
 func (k *retainedTopics) find(nameOrID string) (found *DeletedTopic, err error) {

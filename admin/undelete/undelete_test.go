@@ -4,10 +4,28 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"kvorum/broker/deletion"
 	"kvorum/internal/kafka"
 )
+
+func TestHungBrokerDoesNotUseUpTheWaitForTheFsyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		id, queries := kafka.TopicID{1}, 0
+		held, err := awaitSynced(t.Context(), id, func() (*retainedTopics, error) {
+			time.Sleep(retainedSyncTimeout + time.Second)
+			queries++
+			k := new(retainedTopics)
+			k.add(1, []deletion.RetainedLog{{Topic: "a", TopicID: id, Partitions: 1, Synced: queries > 1}})
+			return k, nil
+		})
+		if err != nil || !held.synced(id) || queries != 2 {
+			t.Errorf("got %v after %d queries, want the fsynced log after 2", err, queries)
+		}
+	})
+}
 
 // TestRestoredISR checks that a replica rejoins the ISR only if it was in sync and its log is retained and fsynced.
 func TestRestoredISR(t *testing.T) {
