@@ -329,6 +329,29 @@ func TestRepairRecreatesAnAbortMarkerThatTheSourceHasPurged(t *testing.T) {
 	s.expectRecovery(false)
 }
 
+// Only the follower still has the aborted batch, and its copy of the marker is corrupt. The leader's skip must not supply a commit in its place.
+func TestSkipCommitsNoTransactionThatASourceKnowsAsAborted(t *testing.T) {
+	s := newStory(t, 2)
+	s.write(1, "a")
+	marker := s.end(1, false)
+	next := s.write(0, "b")
+	s.write(1, "c")
+	s.end(1, false)
+	s.write(0, "y")
+	s.compact(0, 4)
+	s.write(1, "d")
+	s.end(1, false)
+	s.write(1, "e")
+	s.end(1, true)
+	s.write(0, "z")
+	s.partition[0].restart()
+	s.partition[0].corruptAndScrub(next)
+	s.partition[1].corruptAndScrub(marker)
+	s.settle()
+	s.obeyHealth()
+	s.expectRecovery(true)
+}
+
 // The leader has purged the tombstone of key b, and the follower's copy of it is corrupt. No replica can tell whether the follower's value is deleted.
 func TestHealthNamesASkipIfEveryCopyMayReviveAKey(t *testing.T) {
 	s := newStory(t, 2)

@@ -390,6 +390,12 @@ func (f *filling) take(reply Reply, o core.Offer, at, until kafka.Offset, gaps b
 // add appends a batch to the patch.
 func (f *filling) add(v batch.View, outcome core.Outcome, stretch int) error {
 	f.transactions.observe(v)
+	if outcome == core.Aborted {
+		f.transactions.abort(v.ProducerID())
+	}
+	if v.Placeholder() && !v.Barrier() {
+		f.ledger.ObserveSkip()
+	}
 	f.ledger.Observe(core.Batch{
 		Range: core.Range{From: v.BaseOffset(), To: v.EndOffset()}, Kind: kindOf(v), Producer: v.ProducerID(), Outcome: outcome, Stretch: stretch,
 	})

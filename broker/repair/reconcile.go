@@ -28,7 +28,7 @@ func (a *attempt) reconcile(ctx context.Context, f *filling, accepted bool) (usa
 	if fitness == core.Ready {
 		// Even the log's own batches can have lost their marker, if a later range has been repaired first. Any other edit shows that equal sizes are a
 		// coincidence, unless the edit is due to an unknown outcome.
-		coincidence := !f.Identical() && !f.indexLost && !f.undecided && (!edits.Dropped.Empty() || len(edits.Markers) > 0)
+		coincidence := !f.Identical() && !f.indexLost && !f.undecided && (!edits.Dropped.Empty() || len(edits.Markers) > 0 || edits.Risky)
 		if f.Reconciled = edits.Purged || coincidence; !f.Reconciled {
 			return true, nil
 		}

@@ -64,6 +64,15 @@ func (t transactions) observe(v batch.View) {
 	t[v.ProducerID()] = e
 }
 
+// abort ends a transaction that is known to be aborted, so that a skip gives it no commit marker. Its batches are dropped unless the transaction index lists it,
+// and then the index supplies the marker.
+func (t transactions) abort(id kafka.ProducerID) {
+	if e, known := t[id]; known {
+		e.TransactionFirst = kafka.NoOffset
+		t[id] = e
+	}
+}
+
 // open returns the producers that have an open transaction.
 func (t transactions) open() []kafka.ProducerID {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t)), func(id kafka.ProducerID) bool { return t[id].TransactionFirst == kafka.NoOffset })

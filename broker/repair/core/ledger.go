@@ -57,6 +57,9 @@ type Batch struct {
 // Recreated is the Stretch of a batch that no source has supplied.
 const Recreated = -1
 
+// beforeSkip replaces the Stretch of an undecided batch that skipped offsets follow, so that no later commit counts as its own.
+const beforeSkip = -2
+
 // Abort is an entry of a transaction index. Last is the offset of the marker.
 type Abort struct {
 	Producer    kafka.ProducerID
@@ -192,6 +195,17 @@ func (l *Ledger) Observe(b Batch) {
 	}
 }
 
+// ObserveSkip must precede Observe for the placeholder of skipped offsets. Those may have had the abort marker of any batch whose outcome is undecided.
+func (l *Ledger) ObserveSkip() {
+	for _, p := range l.producers {
+		for i, b := range p.pending {
+			if b.Outcome == Undecided {
+				p.pending[i].Stretch = beforeSkip
+			}
+		}
+	}
+}
+
 // Reach processes the gap that ends at an offset. The caller must reach the end of the patch.
 func (l *Ledger) Reach(at kafka.Offset) {
 	for len(l.due) > 0 && l.due[0].Last < at {
@@ -228,7 +242,7 @@ func (l *Ledger) end(p *account, marker Batch) {
 		if marker.Kind == AbortMarker {
 			l.edits.Dropped.Add(b.From)
 		} else if b.Outcome == Undecided && b.Stretch != marker.Stretch {
-			l.undecided = append(l.undecided, undecidedBatch{b.From, marker.Stretch == Recreated})
+			l.undecided = append(l.undecided, undecidedBatch{b.From, marker.Stretch == Recreated || b.Stretch == beforeSkip})
 		}
 	}
 	p.pending = p.pending[:0]
@@ -277,7 +291,7 @@ func (l *Ledger) closeBatch(b Batch, next Sequel, purged kafka.Offset) {
 	case next.Open && next.First <= b.From:
 	case next.Marker == CommitMarker || next.Hidden:
 		if b.Outcome == Undecided {
-			l.undecided = append(l.undecided, undecidedBatch{b.From, next.Hidden})
+			l.undecided = append(l.undecided, undecidedBatch{b.From, next.Hidden || b.Stretch == beforeSkip})
 		}
 		// The repair of the later range will show whether the marker still exists.
 		l.edits.Risky = l.edits.Risky || next.Marker != CommitMarker && b.From < purged

@@ -7,7 +7,8 @@ import (
 )
 
 // Each patch starts at offset 10, and has one character for each offset of producer 1: a committed (d), aborted (x) or undecided (?) batch, a commit (C), an
-// abort (A), an empty marker (E) or a gap (.). A bar changes the source. In the result, a dropped batch is a gap, and an exclamation mark follows risky edits.
+// abort (A), an empty marker (E), a skipped offset (s) or a gap (.). A bar changes the source. In the result, a dropped batch is a gap, and an exclamation
+// mark follows risky edits.
 func TestLedgerPreservesTheOutcomesOfTransactions(t *testing.T) {
 	commit, abort := Sequel{Marker: CommitMarker}, Sequel{Marker: AbortMarker}
 	for name, test := range map[string]struct {
@@ -29,6 +30,9 @@ func TestLedgerPreservesTheOutcomesOfTransactions(t *testing.T) {
 		"corruption may hide the commit":          {patch: "d", want: "d!", next: Sequel{Hidden: true}, purged: 20},
 		"the source's own marker decides":         {patch: "?C", want: "?C", purged: 20},
 		"another source's marker does not":        {patch: "?|C", want: ".C!", purged: 20},
+		"a skip may have hidden the abort":        {patch: "?sC", want: ".sC!"},
+		"also if the commit follows the patch":    {patch: "?s", want: ".s!", next: commit},
+		"a skip changes no known outcome":         {patch: "dsC", want: "dsC"},
 		"no marker can be missing":                {patch: "?", want: "?", next: commit},
 		"earlier batches get a later commit":      {patch: ".", want: ".", next: commit, openBefore: true},
 		"earlier batches get their commit back":   {patch: ".E", want: ".C", openBefore: true},
@@ -41,6 +45,9 @@ func TestLedgerPreservesTheOutcomesOfTransactions(t *testing.T) {
 			if c == '|' {
 				stretch++
 				continue
+			}
+			if c == 's' {
+				l.ObserveSkip()
 			}
 			if got = append(got, c); c != '.' {
 				kind := map[byte]Kind{'d': Data, 'x': Data, '?': Data, 'C': CommitMarker, 'A': AbortMarker, 'E': EmptyMarker}[c]
