@@ -64,8 +64,8 @@ func (t transactions) observe(v batch.View) {
 	t[v.ProducerID()] = e
 }
 
-// abort ends a transaction that is known to be aborted, so that a skip gives it no commit marker. Its batches are dropped unless the transaction index lists it,
-// and then the index supplies the marker.
+// abort ends a transaction that is known to be aborted, so that a skip gives it no commit marker. Its batches are dropped unless the transaction index lists
+// it, and then the index supplies the marker.
 func (t transactions) abort(id kafka.ProducerID) {
 	if e, known := t[id]; known {
 		e.TransactionFirst = kafka.NoOffset
