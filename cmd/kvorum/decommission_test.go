@@ -59,16 +59,17 @@ func TestDecommissionWithBalancer(t *testing.T) {
 	}
 }
 
-// TestOperatorEndsTheWaitOfADecommission uses the default interval, so the hold after the restart lasts five minutes.
+// TestOperatorEndsTheWaitOfADecommission uses the default interval, so the hold after the restart lasts five minutes. The placement is random, but
+// each broker leads one of the three partitions. An empty broker would be decommissioned without a wait.
 func TestOperatorEndsTheWaitOfADecommission(t *testing.T) {
 	t.Parallel()
-	cluster, sh := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 2, Replicas: 2})), newShell(t)
+	cluster, sh := kvorumtest.StartCluster(t, 3, kvorumtest.Topics(kvorumtest.Topic{Name: "orders", Partitions: 3, Replicas: 2})), newShell(t)
 	sh.done(t, "profile", "create", "test", "--brokers", cluster.Bootstrap)
 	cluster.Stop(2)
 	if err := cluster.Start(t.Context(), 2); err != nil {
 		t.Fatal(err)
 	}
-	sh.awaitOutput(t, "cluster health", "healthy: 2 partitions")
+	sh.awaitOutput(t, "cluster health", "healthy: 3 partitions")
 	const returned, command = "broker 2 has just returned", "`kvorum cluster balancer resume --now`"
 	want(t, sh.kvorum(t, "cluster", "decommission", "3", "--no-wait").stderr, returned, " left); "+command+" ends the wait")
 	sh.awaitOutput(t, "cluster balancer status", "waiting: "+returned, " left)", command)

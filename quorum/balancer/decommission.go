@@ -108,7 +108,7 @@ func (b *Balancer) decommissionWarnings(in controller.Input, id kafka.BrokerID, 
 		warnings = append(warnings, fmt.Sprintf("node %d remains a voter of the controller quorum, so keep it running or remove it from the quorum", id))
 	}
 	for _, h := range b.assessment.holds {
-		if !slices.Contains(h.Brokers, int32(id)) && h.Kind != api.HoldQuorum {
+		if c.replicas > 0 && !slices.Contains(h.Brokers, int32(id)) && h.Kind != api.HoldQuorum {
 			warnings = append(warnings, "no replica moves while this applies: "+describeHold(h, in.NowMs))
 		}
 	}

@@ -140,7 +140,7 @@ func (d *decommission) followBalancer(ctx context.Context, client *balancing.Cli
 	}
 }
 
-// showHolds prints each hold once, with when and how it ends. The progress line has no room for that, because it is truncated to the terminal's width.
+// showHolds prints each hold once, with when and how it ends. The progress line cannot show that, because it is truncated to the terminal's width.
 func (d *decommission) showHolds(w io.Writer, s *balancer.Status, shown map[string]bool) {
 	for _, h := range s.Holds {
 		if shown[h.Message] || h.Kind == balancer.HoldFailedDirectory {
