@@ -19,10 +19,10 @@ var balancerKeys = table(ScopeNode|ScopeCluster, []Key{
 			"balancer assumes a restart and starts no moves. The replicas of a failed log directory are replaced after the same time."},
 	{Name: "kvorum.balancer.disk.threshold.percent", Type: Int, Default: is("80"), Valid: between(1, 99), Effect: OnController,
 		Doc: "Disk usage above which the balancer moves replicas off a broker. Only a move off a lost or decommissioned broker " +
-			"may take another broker above it, at most halfway to 100%. A broker above it does not slow its background work down."},
+			"may take another broker above it, at most halfway to 100%. A broker above it does not pause the work that frees space."},
 	{Name: "kvorum.balancer.throttle.bytes.per.second", Type: Long, Default: is("52428800"), Valid: between(1024, 1<<40), Effect: OnController,
-		Doc: "Maximum rate at which each broker sends and receives existing data for the balancer's moves. The balancer lowers the rate while client " +
-			"latency or ISR health suffers."},
+		Doc: "Maximum rate at which each broker sends and receives existing data for the balancer's moves. The balancer lowers the rate while replicas " +
+			"fall out of sync."},
 	{Name: "kvorum.balancer.max.moves", Type: Int, Default: is("50"), Valid: between(1, 500), Effect: OnController,
 		Doc: "Maximum number of the balancer's partition reassignments that copy data at the same time."},
 	{Name: "kvorum.balancer.max.moves.per.broker", Type: Int, Default: is("5"), Valid: between(1, 500), Effect: OnController,

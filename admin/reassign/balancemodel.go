@@ -2,9 +2,7 @@ package reassign
 
 import (
 	"context"
-	"net"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,6 +12,7 @@ import (
 	"kvorum/admin/topics"
 	"kvorum/config"
 	"kvorum/internal/balance"
+	"kvorum/internal/kafka"
 	"kvorum/protocol"
 )
 
@@ -49,7 +48,7 @@ func clusterModel(ctx context.Context, c *conn.Cluster, m kadm.Metadata, names [
 		ids[i], model.Brokers = b.NodeID, append(model.Brokers, balance.Broker{ID: b.NodeID, Rack: conn.OrEmpty(b.Rack)})
 	}
 	addLogDirs(model, describeLogDirs(ctx, c, ids, selected), func(i int) bool {
-		address := net.JoinHostPort(m.Brokers[i].Host, strconv.Itoa(int(m.Brokers[i].Port)))
+		address := kafka.HostPort(m.Brokers[i].Host, uint16(m.Brokers[i].Port))
 		serves, _ := c.Access.ServesOwn(ctx, address, conn.ResponseTimeout, protocol.KeyDescribeLoad) // After an error, the broker may be Apache Kafka.
 		return serves
 	})

@@ -54,7 +54,7 @@ func BalancerEvents() []string {
 		"throttle set by the balancer", "throttle set by the operator", "broker joined", "broker lost for good", "broker decommissioned",
 		"balancer accepted pause", "balancer accepted resume", "balancer accepted start-maintenance", "balancer accepted cancel-decommission",
 		"controller killed during a move", "brokers killed during a move", "quorum recovered during a move", "quorum changed", "load not reported",
-		"balancer result delayed", "disk usage grew", "partition became hot", "produce latency rose", "balancer converged",
+		"balancer result delayed", "disk usage grew", "partition became hot", "balancer converged",
 	}
 	for kind := fault.KillBroker; kind <= fault.AccuseFalsely; kind++ {
 		events = append(events, duringMove(kind))

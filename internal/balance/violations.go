@@ -155,7 +155,7 @@ func (s *state) explain(kind ViolationKind, e example) string {
 
 // obstacles explains why a partition cannot be placed, and what the operator can do.
 var obstacles = map[ViolationKind]string{
-	NoSource:        "there is no live, in-sync leader to copy from: start a broker that has the data",
+	NoSource:        "there is no live, in-sync leader to copy from: start a broker that has the data, or delete the topic if none can return",
 	TooFewBrokers:   "no other broker can receive a replica: add a broker, or lower the replication factor",
 	TooFewRacks:     "too few racks have a broker that can receive a replica: start or add a broker in an unused rack",
 	RackUnavailable: "the brokers in the racks with fewer replicas cannot receive one now: start, repair, uncordon or decommission them",

@@ -47,7 +47,7 @@ func (s *settings) sampleMs() int64 { return min(s.IntervalMs, 5000) }
 // replanMs is the delay of an evaluation after the last move of a plan.
 func (s *settings) replanMs() int64 { return min(s.IntervalMs, 1000) }
 
-// adjustMs is the shortest time between two changes of the back-off level. A change needs that long to show in the latency.
+// adjustMs is the shortest time between two changes of the back-off level. A change needs that long to show in the ISRs.
 func (s *settings) adjustMs() int64 { return min(5*s.IntervalMs, 5000) }
 
 // settleMs is how long a restarted broker must be in sync before the balancer assumes that no other broker's restart follows.

@@ -74,7 +74,6 @@ func (b *Balancer) startMoves() {
 	more := min(max(lookahead-len(p.waiting), 0), len(p.rest))
 	candidates := slices.Concat(p.waiting, p.rest[:more])
 	p.waiting, p.rest, b.view = make([]*plannedMove, 0, len(candidates)), p.rest[more:], nil
-	b.startSlowly()
 	used, checks, starts := b.usedSlots(), 0, 0
 	for _, m := range candidates {
 		if checks >= maxChecksPerStep || starts >= b.startsPerStep() || b.writes >= maxWritesPerStep || !b.hasSlot(m, &used) {

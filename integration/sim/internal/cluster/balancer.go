@@ -27,8 +27,7 @@ type balancing struct {
 	// otherFiles is the disk usage of each broker apart from its replicas. filled is the broker on which a fault has raised it, or nil.
 	otherFiles [fault.MaxBrokers]int64
 	filled     *Broker
-	// highLatency and delayedPlanning count active faults.
-	highLatency     [fault.MaxBrokers]int
+	// delayedPlanning counts active faults.
 	delayedPlanning int
 	// duringMove holds the faults that wait for the balancer's next move.
 	duringMove []fault.Fault
@@ -122,8 +121,6 @@ func (g *balancing) inject(b *Broker, f fault.Fault) (end func()) {
 		g.growDiskUsage(b)
 	case fault.HeatPartition:
 		g.heat(name)
-	case fault.RaiseLatency:
-		return w.during(b, &g.highLatency[b.ID], "produce latency rose")
 	case fault.DelayPlanning:
 		g.delayedPlanning++
 		return func() { g.delayedPlanning-- }

@@ -15,9 +15,8 @@ import (
 // the size that it has replicated.
 
 const (
-	diskBytes        = 5 << 30
-	diskThreshold    = 80 // kvorum.balancer.disk.threshold.percent
-	produceLatencyUs = 5000
+	diskBytes     = 5 << 30
+	diskThreshold = 80 // kvorum.balancer.disk.threshold.percent
 	// rateNoisePercent is how much a reported rate differs from the real one. Noise must not make the balancer oscillate.
 	rateNoisePercent = 2
 )
@@ -102,8 +101,7 @@ func (g *balancing) report(b *Broker, query load.Query) load.Broker {
 	}
 	r.Dirs = []load.Dir{{Path: "/", TotalBytes: diskBytes, UsableBytes: max(0, diskBytes-used)}}
 	if !r.SizesOnly {
-		latency := int64(produceLatencyUs * (1 + 100*g.highLatency[b.ID]))
-		r.Dirs[0].ID, r.Latency = b.directory(), load.Latency{WindowMs: 5000, Requests: 1000, P50Micros: latency / 2, P99Micros: latency}
+		r.Dirs[0].ID, r.Latency = b.directory(), load.Latency{WindowMs: 5000, Requests: 1000}
 	}
 	return r
 }

@@ -22,7 +22,7 @@ func (b Balancer) Enabled() bool { return len(b.Racks) > 0 }
 
 // balancerKinds lists the faults and operator actions that only runs with the balancer have. A kind that is listed twice occurs twice as often.
 var balancerKinds = []Kind{LoseBroker, LoseBroker, Decommission, Decommission, PauseBalancer, MarkMaintenance, LeaveAutoMode, GrowDiskUsage, HeatPartition,
-	RaiseLatency, DelayPlanning, FailOverDuringMove, FailOverDuringMove, KillDuringMove, KillDuringMove, ReassignByOperator, ReassignByOperator, TakeOverMove,
+	DelayPlanning, FailOverDuringMove, FailOverDuringMove, KillDuringMove, KillDuringMove, ReassignByOperator, ReassignByOperator, TakeOverMove,
 	ThrottleByOperator}
 
 // NewBalancerPlan generates the plan of NewPlan on a larger cluster that the balancer manages, so the balancer meets every fault and workload.

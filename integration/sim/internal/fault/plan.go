@@ -127,7 +127,6 @@ const (
 	LeaveAutoMode
 	GrowDiskUsage
 	HeatPartition
-	RaiseLatency
 	DelayPlanning
 	ReassignByOperator
 	ThrottleByOperator
@@ -174,7 +173,7 @@ var faultNames = [...]string{"kill a broker", "power off a broker", "pause a bro
 	"cut the link between two brokers", "cut a broker off from the other brokers", "stall a disk", "fill a disk", "slow down a follower",
 	"report a healthy broker as unreachable", "power off a broker and replace its disk",
 	"start a new broker", "lose a broker for good", "decommission a broker", "pause the balancer", "mark a broker as in maintenance", "leave auto mode",
-	"fill a disk with other files", "make a partition hot", "raise produce latency", "delay and lose load reports and plans", "reassign a partition",
+	"fill a disk with other files", "make a partition hot", "delay and lose load reports and plans", "reassign a partition",
 	"throttle a replica", "take over the next move", "kill the controller during the next move", "kill replicas during the next move",
 	"change retention", "change the cleanup policy", "delete records", "raise retention behind a broker's back",
 	"raise retention behind the back of a broker with a nearly full disk", "set a clock wrong", "damage a log start offset", "keep a broker away for long",
