@@ -396,3 +396,82 @@ func TestFollowersThatDoubtAGapOfAnIntactLeaderAskForACopy(t *testing.T) {
 		}
 	}
 }
+
+// The leader loses a commit marker to a repair while the batch of that transaction is corrupt. A third corrupt range then hides that the marker is gone.
+func TestOwnBatchIsNotRestoredWhileCorruptionHidesThatItsMarkerIsGone(t *testing.T) {
+	s := newStory(t, 3)
+	leader, purged, lagging := s.partition[0], s.partition[1], s.partition[2]
+	s.write(0, "x")
+	s.write(0, "x") // The leader's compaction removes a record.
+	data := s.write(1, "a")
+	afterData := s.write(0, "b")
+	s.write(0, "c")
+	marker := s.end(1, true)
+	s.write(0, "d")
+	s.compact(0, 1)
+	leader.restart()
+	later := s.write(0, "a")
+	s.write(1, "e")
+	s.end(1, false)
+	s.write(0, "z")
+	s.compact(1, 4)
+
+	lagging.down = true // The only other source has purged the marker, and cannot vouch for its gap at the batch.
+	purged.corruptAndScrub(afterData)
+	leader.corruptAndScrub(data, marker)
+	leader.retry()
+	if open, purgeEnd := leader.Status().Open, leader.log.Deletions().Note().Purge.End; len(open) != 1 || open[0].From != data || purgeEnd <= marker {
+		t.Fatalf("got the ranges %+v and the purge end %d", open, purgeEnd)
+	}
+
+	lagging.down = false
+	leader.corruptAndScrub(later)
+	leader.retry()
+	if leader.retry(); !leader.sound() {
+		t.Fatalf("got %+v", leader.Problems())
+	}
+	for v := range batch.AllValidated(leader.content()) {
+		if v.BaseOffset() == data {
+			t.Fatal("the committed batch is back, and the next marker of its producer is an abort")
+		}
+	}
+	s.settle()
+	s.expectRecovery(false)
+}
+
+func TestOwnBatchIsRestoredFromASourceThatReportsNoOutcomes(t *testing.T) {
+	s := newStory(t, 2)
+	data := s.write(1, "a")
+	s.end(1, true)
+	s.write(0, "b")
+	s.write(0, "B")
+	s.write(0, "z")
+	s.compact(0, 4)
+	s.partition[1].untagged = true
+	s.partition[0].corruptAndScrub(data)
+	if s.partition[0].retry(); !s.partition[0].sound() {
+		t.Fatalf("got %+v", s.partition[0].Problems())
+	}
+}
+
+func TestRangeThatWaitsForALaterMarkerNeedsNoRebuild(t *testing.T) {
+	s := newStory(t, 2)
+	data := s.write(1, "a")
+	s.write(0, "c")
+	marker := s.end(1, true)
+	s.write(0, "b")
+	s.write(0, "B")
+	s.write(0, "z")
+	s.compact(0, 4)
+	leader := s.partition[0]
+	leader.corruptAndScrub(data, marker)
+	for range 2 {
+		leader.retry()
+		if d, found := leader.Find(leader.log, func(d Damage) bool { return d.State != Repairing }); found {
+			t.Fatalf("got %+v", d)
+		}
+	}
+	if !leader.sound() {
+		t.Fatalf("got %+v", leader.Problems())
+	}
+}

@@ -29,6 +29,8 @@ type attempt struct {
 	// conditions holds the latest Condition that each source has reported. leads is true if this replica is the leader.
 	conditions map[string]core.Condition
 	leads      bool
+	// severalRanges is true if the log had more than one corrupt range when the attempt began.
+	severalRanges bool
 	// history follows the log's transactions from one patch to the next.
 	history *history
 	// skip is the range within which the operator has chosen to skip what no source has. force extends that to what a silent source may have.
@@ -133,7 +135,7 @@ func (a *attempt) excludeIncompatible(ctx context.Context, first *filling) (f *f
 			return first, nil
 		}
 		a.excluded = append(a.excluded, a.sources[i].Name)
-		inSync = inSync || a.sources[i].InSync && a.conditionOf(a.sources[i]) == core.Sound
+		inSync = inSync || a.sources[i].InSync && a.conditionOf(a.sources[i]).MayBeSound()
 		if f, err = a.fillCompatible(ctx, first.patch); err != nil {
 			return nil, err
 		}
@@ -393,7 +395,7 @@ func (f *filling) add(v batch.View, outcome core.Outcome, stretch int) error {
 	if outcome == core.Aborted {
 		f.transactions.abort(v.ProducerID())
 	}
-	if v.Placeholder() && !v.Barrier() {
+	if v.Skipped() {
 		f.ledger.ObserveSkip()
 	}
 	f.ledger.Observe(core.Batch{

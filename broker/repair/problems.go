@@ -15,6 +15,9 @@ import (
 // repairNotice is how long health mentions a completed repair.
 const repairNotice = 24 * time.Hour
 
+// moveReplica is the remedy for a disk that cannot hold a copy.
+const moveReplica = "replace the replica with `kvorum partitions move`"
+
 // recentRepairs holds the time of each partition's last repair by this process.
 type recentRepairs map[kafka.TopicPartition]time.Time
 
@@ -61,25 +64,33 @@ func (r *Repairer) Problems() (all []problem.Problem) {
 func (d Damage) problem(self kafka.BrokerID) problem.Problem {
 	p := problem.Problem{
 		Kind: problem.LogCorrupt, Partitions: []string{d.Partition.String()},
-		Summary: fmt.Sprintf("broker %d has corrupt records: %s", self, d.explain()),
+		Summary: fmt.Sprintf("broker %d has corrupt records: %s", self, d.Explain()),
 		Impact:  "while this replica is the leader, consumers and new replicas wait at the corrupt records",
 		Remedy:  "wait for the repair",
 	}
 	skip := fmt.Sprintf("kvorum partitions skip-corrupt %s", d.Partition)
 	switch {
 	case d.State == Waiting && len(d.Lost) == 0:
-		p.Remedy = "make sure that the broker has disk space for a copy of one segment"
+		p.Remedy = "make sure that the broker has disk space for a copy of one segment, or " + moveReplica
 	case d.State == Waiting && d.leads:
 		p.Remedy = "start all replicas; if this persists, give up the records with `" + skip + " --force`"
 	case d.State == Waiting:
 		p.Remedy = "start all replicas, and resolve any corruption that the leader reports"
 	case d.State == Rebuilding:
-		p.Remedy = "wait; if this persists, make sure that another broker is the leader, and that this one has disk space for a second copy of the partition"
+		p.Remedy = "wait; if this persists, make sure that another broker is the leader, and that this one has disk space for a second copy of the partition, " +
+			"or " + moveReplica
+		if d.offline {
+			p.Summary += fmt.Sprintf(", because its log is offline (%v)", d.Err)
+			p.Remedy += "; if the log of every replica is offline, stop the brokers, move the partition's directory out of their log directories, " +
+				"start them, and run `kvorum cluster losses accept " + d.Partition.Topic + "`"
+		} else if d.leads && d.incompatible {
+			p.Remedy += "; if the other replicas are corrupt too, accept copies that may revive deleted keys with `" + skip + " --force`"
+		}
 	case d.State == Unrecoverable:
 		if d.needsForce {
 			skip += " --force"
 		}
-		p.Kind, p.Summary = problem.RecordsUnrecoverable, fmt.Sprintf("partition %s is corrupt: %s", d.Partition, d.explain())
+		p.Kind, p.Summary = problem.RecordsUnrecoverable, fmt.Sprintf("partition %s is corrupt: %s", d.Partition, d.Explain())
 		p.Impact = "consumers and new replicas cannot read past these offsets"
 		p.Remedy = "give up the records with `" + skip + "`"
 		if d.incompatible {

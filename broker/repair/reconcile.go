@@ -21,7 +21,7 @@ func (a *attempt) reconcile(ctx context.Context, f *filling, accepted bool) (usa
 	case f.indexErr != nil:
 		return false, f.indexErr
 	}
-	edits, err := a.transactionEdits(ctx, f, fitness != core.Ready)
+	edits, err := a.transactionEdits(ctx, f)
 	if err != nil {
 		return false, err
 	}
@@ -29,7 +29,8 @@ func (a *attempt) reconcile(ctx context.Context, f *filling, accepted bool) (usa
 		// Even the log's own batches can have lost their marker, if a later range has been repaired first. Any other edit shows that equal sizes are a
 		// coincidence, unless the edit is due to an unknown outcome.
 		coincidence := !f.Identical() && !f.indexLost && !f.undecided && (!edits.Dropped.Empty() || len(edits.Markers) > 0 || edits.Risky)
-		if f.Reconciled = edits.Purged || coincidence; !f.Reconciled {
+		markerMayBeGone := edits.Purged || edits.Risky && f.Own.Purged > f.To
+		if f.Reconciled = markerMayBeGone || coincidence; !f.Reconciled {
 			return true, nil
 		}
 		if f.Fitness() != core.Reconcilable && !accepted {
@@ -51,15 +52,17 @@ func (a *attempt) reconcile(ctx context.Context, f *filling, accepted bool) (usa
 	return true, a.rewrite(f, &edits, superseded)
 }
 
-// transactionEdits closes the ledger of a patch. foreign is true unless the patch has the markers that the log had.
-func (a *attempt) transactionEdits(ctx context.Context, f *filling, foreign bool) (_ core.Edits, err error) {
-	s := core.Surroundings{Purged: f.PurgedAfter(), EverCleaned: f.EverCleaned || f.Own.Cleaned > f.From, IndexLost: f.indexLost}
-	if foreign && slices.ContainsFunc(f.Sources, func(c core.Compaction) bool { return !c.Witnesses(f.From) }) {
+// transactionEdits closes the ledger of a patch.
+func (a *attempt) transactionEdits(ctx context.Context, f *filling) (_ core.Edits, err error) {
+	s := core.Surroundings{Purged: f.PurgedAfter(), EverCleaned: f.EverCleaned || f.Own.Cleaned > f.From, IndexLost: f.indexLost, Identical: f.Identical()}
+	if !s.Identical && slices.ContainsFunc(f.Sources, func(c core.Compaction) bool { return !c.Witnesses(f.From) }) {
 		before, err := a.transactionsBefore(ctx, f.patch)
 		if err != nil {
 			return core.Edits{}, err
 		}
-		s.OpenBefore = before.open()
+		if !a.history.incomplete || f.Fitness() != core.Ready { // Two ranges that fit would otherwise wait for each other's markers.
+			s.OpenBefore = before.open()
+		}
 	}
 	if s.Sequels, err = sequels(ctx, a.log, f.ledger.Unfinished(s.OpenBefore), f.To); err != nil {
 		return core.Edits{}, err

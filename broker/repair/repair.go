@@ -139,7 +139,7 @@ func (r *Repairer) Resolve(ctx context.Context, l *storage.Log, at kafka.Offset)
 	case d.lostInSync && !d.Unreplicated:
 		return d.To, nil
 	default:
-		return 0, fmt.Errorf("offsets %d to %d of %s are corrupt: %s", d.From, d.To-1, d.Partition, d.explain())
+		return 0, fmt.Errorf("offsets %d to %d of %s are corrupt: %s", d.From, d.To-1, d.Partition, d.Explain())
 	}
 }
 
@@ -168,7 +168,7 @@ func (r *Repairer) newAttempt(l *storage.Log, skip core.Range, force bool) *atte
 	_, err := r.cfg.Replicas.LeaderLog(l.Partition())
 	return &attempt{
 		log: l, leads: err == nil, skip: skip, force: force, nowMs: r.cfg.Clock.Now().UnixMilli(),
-		failures: map[string]error{}, conditions: map[string]core.Condition{},
+		failures: map[string]error{}, conditions: map[string]core.Condition{}, severalRanges: len(l.Corruptions().All()) > 1,
 	}
 }
 

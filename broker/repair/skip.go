@@ -48,7 +48,7 @@ func (r *Repairer) Skip(ctx context.Context, tp kafka.TopicPartition, from, to k
 	}
 	why := "the leader knows of no corruption there; run `kvorum cluster scrub`"
 	if d, found := r.Find(l, func(d Damage) bool { return wanted(d.Corruption) }); found {
-		switch why = d.explain(); {
+		switch why = d.Explain(); {
 		case d.State == Waiting && len(d.Lost) > 0:
 			why += "; start all replicas, or give up their copies with --force"
 		case d.needsForce && !o.Force:

@@ -38,6 +38,7 @@ type Verdict struct {
 	lostInSync   bool // all in-sync replicas have responded, and none has the first offset
 	incompatible bool // the lost offsets have copies, but none is usable
 	leads        bool // this replica is the one that can skip
+	offline      bool // the log cannot be opened
 	needsForce   bool // a skip may have to guess the outcome of a transaction
 }
 
@@ -68,7 +69,7 @@ func (r *Repairer) Status() (s Status) {
 		}
 		for _, c := range r.cfg.Dirs.CorruptLogs() {
 			if !slices.ContainsFunc(s.Open, func(d Damage) bool { return d.Partition == c.Partition }) {
-				s.Open = append(s.Open, Damage{c, Verdict{State: Rebuilding}}) // The log is offline.
+				s.Open = append(s.Open, Damage{c, Verdict{State: Rebuilding, offline: true}})
 			}
 		}
 	}
@@ -111,8 +112,8 @@ func (r *Repairer) Find(l *storage.Log, matches func(Damage) bool) (Damage, bool
 	return Damage{}, false
 }
 
-// explain describes why the range has not been repaired.
-func (v Verdict) explain() string {
+// Explain describes why the range has not been repaired.
+func (v Verdict) Explain() string {
 	switch {
 	case v.State == Unrecoverable && v.incompatible:
 		return "every replica is corrupt, and the copies of offsets " + describe(v.Lost) + " may revive deleted keys"
@@ -151,7 +152,7 @@ func (a *attempt) fallback() core.Fallback {
 	for _, s := range a.sources {
 		peers = append(peers, core.Peer{InSync: s.InSync, Condition: a.conditionOf(s)})
 	}
-	return core.ChooseFallback(a.leads, peers)
+	return core.ChooseFallback(a.leads, a.force, peers)
 }
 
 // needsForce reports whether a skip of a patch may be rejected unless it is forced, although all sources respond.
@@ -167,8 +168,10 @@ func (a *attempt) needsForce(f *filling) bool {
 func (a *attempt) verdict(f *filling, previous Verdict) Verdict {
 	fallback := a.fallback()
 	switch {
+	case f.incompatible && previous.State == "" && a.severalRanges: // The repair of another range may reveal a marker that makes the copies usable.
+		return Verdict{State: Repairing}
 	case f.blocked.Conflict && !a.leads, (f.incompatible || f.blocked.Conflict) && fallback == core.Rebuild:
-		return Verdict{State: Rebuilding}
+		return Verdict{State: Rebuilding, leads: a.leads, incompatible: f.incompatible}
 	case f.gapsDoubted && !f.blocked.Silent && !a.leads && fallback == core.Rebuild: // The leader may have nothing that an operator could skip.
 		return Verdict{State: Rebuilding}
 	}
@@ -203,7 +206,7 @@ func (a *attempt) whyWaiting(f *filling, unreplicated bool) string {
 		case a.failures[s.Name] != nil:
 			reasons = append(reasons, fmt.Sprintf("%s: %v", s.Name, a.failures[s.Name]))
 		case !f.incompatible && !f.blocked.Conflict:
-		case a.conditionOf(s) == core.Sound:
+		case a.conditionOf(s).MayBeSound():
 			reasons = append(reasons, s.Name+" is not in sync")
 		default:
 			reasons = append(reasons, s.Name+" is corrupt too")
@@ -249,7 +252,7 @@ func (r *Repairer) record(key segmentKey, a *attempt, fillings []*filling, commi
 	}
 	for at, v := range verdicts {
 		if v.State != p.verdicts[at].State && v.State != Repairing {
-			log.Warn("cannot repair corrupt records, will retry", "offset", at, "reason", v.explain())
+			log.Warn("cannot repair corrupt records, will retry", "offset", at, "reason", v.Explain())
 		}
 	}
 	switch p.verdicts = verdicts; {

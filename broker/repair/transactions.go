@@ -82,13 +82,15 @@ func (t transactions) open() []kafka.ProducerID {
 type history struct {
 	transactions
 	end kafka.Offset
+	// incomplete is true if a corrupt range may hide markers.
+	incomplete bool
 }
 
 // transactionsBefore returns the state at the start of a patch. It includes the earlier patches, and ignores the batches of other corrupt ranges. The calls of
 // an attempt must be in the order of the patches.
 func (a *attempt) transactionsBefore(ctx context.Context, p *storage.Patch) (transactions, error) {
 	if a.history == nil {
-		h := &history{transactions{}, a.log.LocalStart()}
+		h := &history{transactions: transactions{}, end: a.log.LocalStart()}
 		// A snapshot is no basis in a compacted log, because it lists transactions whose batches and marker have been removed since.
 		if compacted := a.log.Deletions().Note().Purge.ID != 0 || a.own.Cleaned > 0; !compacted || h.end > a.log.LogStart() {
 			first := append(slices.Clone(p.Earlier()), p)[0]
@@ -106,7 +108,7 @@ func (a *attempt) transactionsBefore(ctx context.Context, p *storage.Patch) (tra
 	h := a.history
 	patched := func(c storage.Corruption) error {
 		i := slices.IndexFunc(p.Earlier(), func(earlier *storage.Patch) bool { return earlier.From == c.From })
-		if i < 0 {
+		if h.incomplete = h.incomplete || i < 0 || !p.Earlier()[i].Complete(); i < 0 {
 			return nil
 		}
 		for v, err := range p.Earlier()[i].Batches() {
@@ -132,22 +134,26 @@ func sequels(ctx context.Context, l *storage.Log, ids []kafka.ProducerID, from k
 		return found, nil
 	}
 	open := l.Producers().Open() // It is read first, so that the walk finds the marker of every transaction that has ended since.
-	unknown, hidden := l.Producers().Check() != nil, false
-	corrupt := func(storage.Corruption) error { hidden = true; return nil }
+	unknown, hidden, repairable := l.Producers().Check() != nil, false, false
+	corrupt := func(storage.Corruption) error {
+		hidden = true
+		repairable = true
+		return nil
+	}
 	err := walk(ctx, l, core.Range{From: from, To: l.LogEnd()}, corrupt, func(v batch.View) bool {
-		hidden = hidden || v.Placeholder() && !v.Barrier()
+		hidden = hidden || v.Skipped()
 		if pending[v.ProducerID()] && ends(kindOf(v)) {
-			found[v.ProducerID()] = core.Sequel{Marker: kindOf(v), Hidden: hidden}
+			found[v.ProducerID()] = core.Sequel{Marker: kindOf(v), Hidden: hidden, Final: !repairable}
 			delete(pending, v.ProducerID())
 		}
 		return len(pending) > 0
 	})
 	for id := range pending {
-		found[id] = core.Sequel{Hidden: hidden || unknown}
+		found[id] = core.Sequel{Hidden: hidden || unknown, Final: !repairable && !unknown}
 	}
 	for _, e := range open {
 		if pending[e.ID] && !unknown {
-			found[e.ID] = core.Sequel{Hidden: hidden, Open: true, First: e.TransactionFirst}
+			found[e.ID] = core.Sequel{Hidden: hidden, Final: !repairable, Open: true, First: e.TransactionFirst}
 		}
 	}
 	return found, err

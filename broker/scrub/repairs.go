@@ -28,7 +28,7 @@ func (s *Scrubber) findingsOf(d repair.Damage) (all []scrubbing.Finding) {
 	case d.State == repair.Repairing || s.cfg.Dirs.Moves.Repairing(d.Partition):
 		f.State, f.Detail = scrubbing.Repairing, d.Err.Error()
 	case d.State == repair.Unrecoverable:
-		f.State, f.Detail = scrubbing.Lost, "no intact copy exists"
+		f.State, f.Detail = scrubbing.Lost, d.Explain()
 	}
 	if len(d.Lost) == 0 {
 		return []scrubbing.Finding{f}

@@ -20,3 +20,6 @@ func AppendEmpty(dst []byte, base, end kafka.Offset, epoch kafka.LeaderEpoch) []
 func (v View) Placeholder() bool {
 	return v.Count() == 0 && v.ProducerID() < 0 && v.MaxTimestamp() == -1
 }
+
+// Skipped reports whether v is the placeholder of a skipped range. It reads only the header.
+func (v View) Skipped() bool { return v.Placeholder() && !v.Barrier() }

@@ -6,8 +6,10 @@ import "slices"
 type Condition uint8
 
 const (
-	// Sound means that the source knows of no corruption, or cannot report any.
-	Sound Condition = iota
+	// Unreported means that the source cannot report its condition, as Apache Kafka cannot. It is presumed to be intact.
+	Unreported Condition = iota
+	// Sound means that the source knows of no corruption.
+	Sound
 	// Recovering means that the source may still repair a corrupt range from the other replicas as they are.
 	Recovering
 	// Stuck means that each corrupt range of the source waits for another replica or for an operator.
@@ -15,6 +17,9 @@ const (
 	// Unreachable means that the source has not responded. It is never sent.
 	Unreachable
 )
+
+// MayBeSound reports whether the source has reported no corruption.
+func (c Condition) MayBeSound() bool { return c == Sound || c == Unreported }
 
 // Peer describes a source of a replica that has found no usable version of a range.
 type Peer struct {
@@ -35,10 +40,10 @@ const (
 )
 
 // ChooseFallback asks for a copy only if there is a log to copy, because all replicas would otherwise wait for each other. Without one, the followers wait
-// for the leader, which is where an operator can act.
-func ChooseFallback(leads bool, peers []Peer) Fallback {
+// for the leader, which is where an operator can act. forced is true if the operator has declared that no intact log exists, which overrides a presumption.
+func ChooseFallback(leads, forced bool, peers []Peer) Fallback {
 	switch {
-	case slices.Contains(peers, Peer{InSync: true, Condition: Sound}):
+	case slices.Contains(peers, Peer{InSync: true, Condition: Sound}), !forced && slices.Contains(peers, Peer{InSync: true, Condition: Unreported}):
 		return Rebuild
 	case !leads || slices.ContainsFunc(peers, func(p Peer) bool { return p.Condition != Stuck }):
 		return Wait

@@ -17,8 +17,18 @@ func TestReplicaAsksForACopyOnlyIfAnInSyncReplicaIsIntact(t *testing.T) {
 		"all are stuck, seen from a follower": {false, []Peer{stuck, stuck}, Wait},
 		"there is no other replica":           {true, nil, Escalate},
 	} {
-		if got := ChooseFallback(test.leads, test.peers); got != test.want {
+		if got := ChooseFallback(test.leads, false, test.peers); got != test.want {
 			t.Errorf("%s: got %d, want %d", name, got, test.want)
 		}
+	}
+}
+
+func TestForceOverridesOnlyAPresumedIntactReplica(t *testing.T) {
+	unreported, sound := []Peer{{InSync: true, Condition: Unreported}}, []Peer{{InSync: true, Condition: Sound}}
+	if ChooseFallback(true, false, unreported) != Rebuild || ChooseFallback(true, true, sound) != Rebuild {
+		t.Error("a replica that may be intact is not copied")
+	}
+	if got := ChooseFallback(true, true, unreported); got != Wait {
+		t.Errorf("got %d, want Wait, which a forced skip ends", got)
 	}
 }

@@ -78,7 +78,8 @@ type Sequel struct {
 	// Marker is the kind of the producer's next intact marker, or Plain if it has none.
 	Marker Kind
 	// Hidden is true if corrupt or skipped offsets may have had an earlier marker, or if it is unknown whether a transaction is open.
-	Hidden bool
+	// Final is true if no later repair can reveal such a marker, because only skipped offsets hide it.
+	Hidden, Final bool
 	// Open is true if the producer has no further marker because its transaction from offset First is still open.
 	Open  bool
 	First kafka.Offset
@@ -90,6 +91,8 @@ type Surroundings struct {
 	Purged kafka.Offset
 	// EverCleaned is true if compaction may have removed entries from the transaction index. IndexLost is true if the index is unreadable.
 	EverCleaned, IndexLost bool
+	// Identical is true if the patch has the log's own batches, whose outcomes need no source.
+	Identical bool
 	// OpenBefore lists the producers that have batches without a marker before the patch. It may be empty if no source has purged anything in the range.
 	OpenBefore []kafka.ProducerID
 	// Sequels has an entry for each producer that Ledger.Unfinished has returned.
@@ -273,7 +276,7 @@ func (l *Ledger) Close(s Surroundings) Edits {
 		}
 	}
 	for _, b := range l.undecided {
-		if b.at < s.Purged || b.guessed && (s.EverCleaned || s.IndexLost) { // An abort marker may be gone, together with its index entry.
+		if !s.Identical && (b.at < s.Purged || b.guessed && (s.EverCleaned || s.IndexLost)) { // An abort marker may be gone, together with its index entry.
 			l.edits.Dropped.Add(b.at)
 			l.edits.Risky = true
 		}
@@ -293,8 +296,12 @@ func (l *Ledger) closeBatch(b Batch, next Sequel, purged kafka.Offset) {
 		if b.Outcome == Undecided {
 			l.undecided = append(l.undecided, undecidedBatch{b.From, next.Hidden || b.Stretch == beforeSkip})
 		}
-		// The repair of the later range will show whether the marker still exists.
-		l.edits.Risky = l.edits.Risky || next.Marker != CommitMarker && b.From < purged
+		if next.Marker != CommitMarker && b.From < purged { // The repair of a later range, if there is one, will show whether the marker still exists.
+			l.edits.Risky = true
+			if next.Final {
+				l.edits.Dropped.Add(b.From)
+			}
+		}
 	case next.Marker == AbortMarker || b.From < purged:
 		l.edits.Dropped.Add(b.From)
 		l.edits.Purged = true
