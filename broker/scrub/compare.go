@@ -118,7 +118,7 @@ func (c *comparison) conclude(ctx context.Context) error {
 func (c *comparison) reread(ctx context.Context, differing scrubbing.Range) (local, theirs core.Reading, _ error) {
 	want := scrubbing.Range{From: max(differing.From-1, 0), To: math.MaxInt64}
 	for rest := want; ; rest.From = local.Next {
-		r, err := c.read(ctx, c.log, rest, stepBytes)
+		r, err := c.read(ctx, c.log, rest, stepBytes, c.isRequested(c.log))
 		if err != nil {
 			return local, theirs, err
 		}
@@ -141,7 +141,7 @@ func (c *comparison) reread(ctx context.Context, differing scrubbing.Range) (loc
 
 // markGaps starts the repair of the gaps that compaction cannot explain.
 func (c *comparison) markGaps(ctx context.Context, d core.Differences) error {
-	peerLive, err := c.findLive(ctx, c.log, d.PeerSuspects)
+	peerLive, err := c.findLive(ctx, c.log, d.PeerSuspects, c.isRequested(c.log))
 	var theirs core.Reading
 	if q := c.request; err == nil && len(d.LocalSuspects) > 0 {
 		q.FindLive = d.LocalSuspects
@@ -169,13 +169,13 @@ func (c *comparison) markGaps(ctx context.Context, d core.Differences) error {
 }
 
 // findLive returns the ranges that contain a live record. Only records without a key count if it cannot read the rest of the log in time.
-func (s *Scrubber) findLive(ctx context.Context, l *storage.Log, ranges []scrubbing.Range) ([]scrubbing.Range, error) {
+func (s *Scrubber) findLive(ctx context.Context, l *storage.Log, ranges []scrubbing.Range, requested bool) ([]scrubbing.Range, error) {
 	if len(ranges) == 0 {
 		return nil, nil
 	}
 	search, deadline := core.LiveSearch{Ranges: ranges, Compact: l.Config().Compact}, time.Now().Add(searchTimeout)
 	for rest := (scrubbing.Range{From: ranges[0].From, To: l.LogEnd()}); time.Now().Before(deadline); {
-		r, err := s.scan(ctx, l, rest, stepBytes, search.Observe)
+		r, err := s.scan(ctx, l, rest, stepBytes, requested, search.Observe)
 		if err != nil || len(r.Corrupt) > 0 || r.CleanedEnd > ranges[0].From || r.step.LogEnd < rest.To { // The search may have missed a tombstone.
 			return search.Certain(), err
 		}

@@ -140,13 +140,14 @@ func (s *Scrubber) step(ctx context.Context, l *storage.Log, pass core.Pass) err
 	if p == nil {
 		return errcode.UnknownTopicID.Err()
 	}
-	local, err := s.read(ctx, l, scrubbing.Range{From: pass.Next, To: math.MaxInt64}, stepBytes)
+	requested := s.isRequested(l)
+	local, err := s.read(ctx, l, scrubbing.Range{From: pass.Next, To: math.MaxInt64}, stepBytes, requested)
 	if err != nil {
 		return err
 	}
 	q := scrubbing.Compare{
 		Sender: s.cfg.Self, TopicID: key.TopicID, Partition: key.Partition, LeaderEpoch: p.LeaderEpoch,
-		Read: local.step.Read, Comparable: local.Comparable, History: local.History,
+		Read: local.step.Read, Comparable: local.Comparable, History: local.History, Requested: requested,
 		ListBatches: local.Comparable.From < local.UncompactedFrom(), // The digests of compacted records usually differ.
 		Last:        local.Next >= local.step.LogEnd || pass.StartedMs != 0 && local.Next >= pass.End,
 	}

@@ -52,18 +52,18 @@ func (s *Scrubber) isRequested(l *storage.Log) bool {
 	return r.Requested
 }
 
-// read scrubs a range, and stops early after about limit bytes.
-func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64) (reading, error) {
+// read scrubs a range, and stops early after about limit bytes. requested is true if an operator waits for the read.
+func (s *Scrubber) read(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64, requested bool) (reading, error) {
 	var batches core.Batches
-	r, err := s.scan(ctx, l, want, limit, func(v batch.View) { batches = append(batches, core.BatchOf(v)) })
+	r, err := s.scan(ctx, l, want, limit, requested, func(v batch.View) { batches = append(batches, core.BatchOf(v)) })
 	r.Batches = batches
 	return r, err
 }
 
 // scan is like read, but passes the batches to a function.
-func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64, each func(batch.View)) (r reading, _ error) {
+func (s *Scrubber) scan(ctx context.Context, l *storage.Log, want scrubbing.Range, limit int64, requested bool, each func(batch.View)) (r reading, _ error) {
 	committed, end := l.HighWatermark(), l.LogEnd()
-	next, requested := max(want.From, l.LocalStart()), s.isRequested(l)
+	next := max(want.From, l.LocalStart())
 	for charged := int64(0); next < min(want.To, end) && charged < limit; {
 		from := next
 		err := s.throttle.do(ctx, requested, func() (bytes int64, err error) {
@@ -136,10 +136,10 @@ func (s *Scrubber) Compare(ctx context.Context, q scrubbing.Compare) (summary sc
 		return summary, nil, l.Corruptions().MarkMissing(*q.Missing)
 	}
 	if len(q.FindLive) > 0 {
-		summary.Live, err = s.findLive(ctx, l, q.FindLive)
+		summary.Live, err = s.findLive(ctx, l, q.FindLive, q.Requested)
 		return summary, nil, err
 	}
-	r, err := s.read(ctx, l, q.Read, maxCompareBytes)
+	r, err := s.read(ctx, l, q.Read, maxCompareBytes, q.Requested)
 	if err == nil {
 		err = s.checkInSync(q, q.Sender)
 	}

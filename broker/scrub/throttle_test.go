@@ -19,9 +19,9 @@ func TestRateOfAPass(t *testing.T) {
 		want      int
 	}{
 		"periodic":                        {false, "", 0, 16},
-		"periodic beside producers":       {false, "", 128 << 10, 16},
+		"periodic with producers":         {false, "", 128 << 10, 16},
 		"requested":                       {true, "", 0, 500},
-		"requested beside producers":      {true, "", 128 << 10, 250},
+		"requested with producers":        {true, "", 128 << 10, 250},
 		"requested with a limit":          {true, "16777216", 0, 16},
 		"requested with a limit too high": {true, "1073741824", 128 << 10, 250},
 	} {

@@ -36,6 +36,8 @@ type Compare struct {
 	ListBatches bool `json:"list_batches,omitempty"`
 	// Last is true if the sender's pass ends with this range.
 	Last bool `json:"last,omitempty"`
+	// Requested is true if an operator waits for the sender's pass, which the receiver then does not limit like a periodic one.
+	Requested bool `json:"requested,omitempty"`
 	// Reread is true if the read does not count toward the receiver's pass.
 	Reread bool `json:"reread,omitempty"`
 	// FindLive, if set, lists ascending ranges that the sender lacks. The receiver returns only Summary.Live.
