@@ -23,8 +23,8 @@ const settleMs = 1000
 // Config configures a Scheduler.
 type Config struct {
 	Clock clock.Clock
-	// NeedsSpace reports whether a log directory is more than maxPercent full or is running out of disk space. Nothing is delayed then, because most
-	// kinds of work free space. It must not block, and may be nil.
+	// NeedsSpace reports whether a log directory is more than maxPercent full or is running out of disk space. Work that frees space is not delayed
+	// then. It must not block, and may be nil.
 	NeedsSpace func(maxPercent int) bool
 }
 
@@ -33,7 +33,7 @@ type Config struct {
 type Scheduler struct {
 	cfg      Config
 	disabled atomic.Bool
-	// maxDiskPercent is the disk usage above which nothing is delayed.
+	// maxDiskPercent is the disk usage above which work that frees space is not delayed.
 	maxDiskPercent atomic.Int32
 	produced       atomic.Int64
 	// undisturbed holds the latencies of the requests that completed long after workMs, the time of the latest work. Only Stats reads it.
@@ -59,9 +59,9 @@ func (s *Scheduler) Tune(enabled bool, maxDiskPercent int) {
 	s.maxDiskPercent.Store(int32(maxDiskPercent))
 }
 
-// suspended reports whether all work runs without pauses.
-func (s *Scheduler) suspended() bool {
-	return s == nil || s.disabled.Load() || s.cfg.NeedsSpace != nil && s.cfg.NeedsSpace(int(s.maxDiskPercent.Load()))
+// suspended reports whether a kind of work runs without pauses.
+func (s *Scheduler) suspended(kind core.Kind) bool {
+	return s == nil || s.disabled.Load() || kind.FreesSpace() && s.cfg.NeedsSpace != nil && s.cfg.NeedsSpace(int(s.maxDiskPercent.Load()))
 }
 
 // Produced records a produce request that has completed at the given time. It never blocks.
@@ -95,7 +95,7 @@ func (s *Scheduler) Charge(flow core.Flow, bytes int) {
 
 // Delay returns how long a flow must wait before its next unit of work, which is at most core.MaxPause. It does not wait, so the caller may hold locks.
 func (s *Scheduler) Delay(flow core.Flow) time.Duration {
-	if s.suspended() {
+	if s.suspended(flow.Kind) {
 		return 0
 	}
 	s.mu.Lock()
@@ -137,7 +137,6 @@ type WorkStats struct {
 
 // Stats returns the current statistics.
 func (s *Scheduler) Stats() Stats {
-	suspended := s.suspended()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.advance()
@@ -145,7 +144,7 @@ func (s *Scheduler) Stats() Stats {
 	stats := Stats{Reference: s.reference}
 	for kind := range core.Kinds {
 		stats.Work[kind] = WorkStats{Kind: kind, Delayed: s.core.Delayed(kind)}
-		if !suspended {
+		if !s.suspended(kind) {
 			stats.Work[kind].BytesPerSecond = s.core.PausedRate(kind)
 		}
 	}

@@ -57,7 +57,7 @@ func TestDisabledSchedulerDelaysNothing(t *testing.T) {
 	})
 }
 
-func TestNothingIsDelayedWhileADiskNeedsSpace(t *testing.T) {
+func TestOnlyWorkThatFreesSpaceIsNotDelayedWhileADiskNeedsSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := paused()
 		const usedPercent = 85
@@ -66,6 +66,9 @@ func TestNothingIsDelayedWhileADiskNeedsSpace(t *testing.T) {
 			s.Tune(true, maxPercent)
 			if delay := s.Delay(upload); (delay == 0) != (usedPercent > maxPercent) {
 				t.Errorf("threshold %d%%: got a delay of %v", maxPercent, delay)
+			}
+			if s.suspended(core.Scrub) {
+				t.Errorf("threshold %d%%: a scrub does not pause", maxPercent)
 			}
 		}
 	})

@@ -95,7 +95,7 @@ func TestBackgroundWork(t *testing.T) {
 			ratio := quantile(busy, 0.99).Seconds() / quantile(idle, 0.99).Seconds()
 			note(t, kvorum, "Produce p99 during "+kind.row, ratio, fmt.Sprintf("%.2f times that", ratio))
 			noteRate(t, kvorum, "Throughput of "+kind.row+" without producers", dataRecordSize, soloRates)
-			notePercent(t, kvorum, "Throughput of "+kind.row+" beside 1,000 records/s", " of that", shares)
+			notePercent(t, kvorum, "Throughput of "+kind.row+" with 1,000 records/s", " of that", shares)
 		})
 	}
 	measureSaturatedCopies(t, rounds)

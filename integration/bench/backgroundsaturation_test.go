@@ -48,7 +48,7 @@ func measureSaturatedCopies(t *testing.T, rounds int) {
 			noteRate(t, kvorum, "Saturated producers before "+kind.row, dataRecordSize, column(results, func(r saturatedRound) float64 { return r.producedBefore }))
 			notePercent(t, kvorum, "Saturated producers during "+kind.row, " of that",
 				column(results, func(r saturatedRound) float64 { return r.produced / r.producedBefore }))
-			notePercent(t, kvorum, "Throughput of "+kind.row+" beside saturated producers", " of the write rate",
+			notePercent(t, kvorum, "Throughput of "+kind.row+" with saturated producers", " of the write rate",
 				column(results, func(r saturatedRound) float64 { return r.copied / r.produced }))
 		})
 	}
@@ -61,7 +61,7 @@ func (c *backgroundCluster) saturatedRound(t *testing.T, replicas int, startCopy
 	touchFreeMemory(t, 8*c.bytes)
 	produced, stop := c.saturate(t, topic)
 	defer stop()
-	time.Sleep(time.Second) // The producer connects.
+	awaitProgress(t, produced.Load)
 	from, first := time.Now(), produced.Load()
 	time.Sleep(baselinePeriod)
 	r.producedBefore = float64(produced.Load()-first) / time.Since(from).Seconds()

@@ -60,9 +60,9 @@ func TestThroughputOfWork(t *testing.T) {
 		want            float64
 	}{
 		"without producers":                    {0, 700, 700},
-		"beside light producers":               {1, 700, 692},
-		"beside moderate producers":            {10, 700, 608},
-		"beside heavy producers":               {50, 700, 350},
+		"with light producers":                 {1, 700, 692},
+		"with moderate producers":              {10, 700, 608},
+		"with heavy producers":                 {50, 700, 350},
 		"if half is less than its share":       {100, 300, 200},
 		"if it is barely above its share":      {100, 210, 200},
 		"if it is slower than its share":       {100, 150, 150},

@@ -29,6 +29,11 @@ func (k Kind) String() string {
 	return [Kinds]string{"upload", "remote_read", "reassignment", "directory_move", "compaction", "scrub", "recovery"}[k]
 }
 
+// FreesSpace reports whether work of the kind can relieve a disk of the broker that performs it.
+func (k Kind) FreesSpace() bool {
+	return k == Upload || k == Reassignment || k == DirectoryMove || k == Compaction
+}
+
 // Flow is the work that has one share: all work of one kind, or the copies of one kind to one follower. Each follower has its own share, because each must
 // gain on the logs.
 type Flow struct {
