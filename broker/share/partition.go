@@ -144,9 +144,8 @@ func (p *partition) load() error {
 			return err
 		}
 	}
-	if p.core, err = core.Load(state.Stored, p.settings.Rules); err != nil {
-		p.s.Logger.Error("invalid share-partition state; no records are delivered until the group's offsets are reset with kafka-share-groups --reset-offsets",
-			"group", p.Group, "partition", p.name, "error", err)
+	p.core, err = core.Load(state.Stored, p.settings.Rules)
+	if p.s.recordLoad(p, err); err != nil {
 		return err
 	}
 	if isNew {

@@ -88,11 +88,12 @@ type Shares struct {
 	mu         sync.Mutex
 	closed     bool
 	partitions map[Key]*partition
+	invalid    map[Key]invalidState
 }
 
 // New returns a Shares with no partitions. The caller must close it.
 func New(c Config) *Shares {
-	s := &Shares{Config: c, steady: clock.SteadyFrom(c.Clock.Now()), partitions: map[Key]*partition{}}
+	s := &Shares{Config: c, steady: clock.SteadyFrom(c.Clock.Now()), partitions: map[Key]*partition{}, invalid: map[Key]invalidState{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }

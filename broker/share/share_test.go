@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -179,4 +180,26 @@ func TestPrincipalsShareTheSessions(t *testing.T) {
 	if s.Disconnected(0); s.slots.Used()+s.memory.Used() != 0 {
 		t.Errorf("%d sessions and %d partitions remain charged", s.slots.Used(), s.memory.Used())
 	}
+}
+
+// invalidBackend stores a batch that ends before it starts.
+type invalidBackend struct{ failingBackend }
+
+func (*invalidBackend) Read(context.Context, Key, kafka.LeaderEpoch) (State, error) {
+	return State{Stored: core.Stored{Batches: []core.Batch{{Range: core.Range{First: 5, Last: 4}}}}}, nil
+}
+
+func TestInvalidStateIsReportedWhileTheGroupConsumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := failingShares()
+		defer s.Close()
+		s.Persister = &invalidBackend{}
+		err := newPartition(s, Key{Group: "jobs"}, kafka.TopicPartition{Topic: "orders", Partition: 2}, nil, 1).load()
+		if all := s.Problems(); err == nil || len(all) != 1 || !strings.Contains(all[0].Remedy, "--reset-offsets --group GROUP --topic orders:2") {
+			t.Fatalf("got %v and the problems %+v", err, all)
+		}
+		if time.Sleep(time.Minute); len(s.Problems()) > 0 {
+			t.Errorf("a group that no longer fetches has the problems %+v", s.Problems())
+		}
+	})
 }
