@@ -43,7 +43,7 @@ func (d *Deletions) RecordLateEpochStart(records []byte, committed kafka.Offset)
 	})
 }
 
-// InheritPurge durably takes over the purge of the leader from which an empty log is about to be filled.
+// InheritPurge durably replaces the purge of a log that is about to be filled from another one.
 func (d *Deletions) InheritPurge(p deletion.Purge) error {
 	return d.log.modify(func() error { return d.setPurge(p) })
 }

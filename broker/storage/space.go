@@ -7,8 +7,8 @@ import (
 
 // As a disk fills up, writers are rejected in stages, least essential first:
 //
-//	enough  All writes are accepted. Moves and repair copies stop a little above
-//	        the threshold, so that they never cause the next stage.
+//	enough  All writes are accepted. Moves, reassignments and repair copies stop
+//	        a little above the threshold, so that they never cause the next stage.
 //	low     Produce requests are rejected.
 //	full    Follower appends are also rejected. The followers fall behind, leave
 //	        the ISR, and catch up once there is space. The reserve is released
@@ -29,9 +29,9 @@ const (
 	Coordinators
 )
 
-// coordinatorMinFree is the free space, in bytes, that a coordinator's append requires. It covers a few batches, plus the index entries and
-// checkpoints that are written before the next disk check.
-const coordinatorMinFree = 1 << 20
+// coordinatorMinFree returns the free space, in bytes, that a coordinator's append requires. It lets the cleaner split and compact a segment of the default
+// size, which is what frees the disk. The minimum covers a few batches, plus the index entries and checkpoints that are written before the next disk check.
+func coordinatorMinFree(s diskspace.Status) int64 { return min(max(s.MinFree/5, 1<<20), 12<<20) }
 
 // hasSpace reports whether w may write to a disk with status s.
 func hasSpace(w Writer, s diskspace.Status) bool {
@@ -43,7 +43,7 @@ func hasSpace(w Writer, s diskspace.Status) bool {
 	case Followers:
 		return s.State != diskspace.Full
 	default:
-		return s.State != diskspace.Full || s.Free >= coordinatorMinFree
+		return s.State != diskspace.Full || s.Free >= coordinatorMinFree(s)
 	}
 }
 

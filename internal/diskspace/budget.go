@@ -35,8 +35,8 @@ const (
 // Available returns the free bytes that are not reserved.
 func (s Status) Available() int64 { return s.Free - s.Reserved }
 
-// Room returns the largest reservation that can be granted for a purpose.
-func (s Status) Room(p Purpose) int64 {
+// grantable returns the largest reservation that can be granted for a purpose.
+func (s Status) grantable(p Purpose) int64 {
 	spare := max(s.Available()-s.NeedFree, 0)
 	switch {
 	case s.Total == 0: // The platform cannot measure disks.
@@ -105,22 +105,23 @@ func (d *Disk) Reserve(p Purpose, bytes int64) (*Reservation, error) {
 	return r, nil
 }
 
-// Request returns the error that Reserve would return, without promising anything. A refused request raises Shortfall, so a later one may succeed.
+// Request returns the error that Reserve would return, without promising anything. A refused request raises Shortfall, so a later one may succeed,
+// unless the disk is too small for it.
 func (d *Disk) Request(p Purpose, bytes int64) error {
 	if d == nil {
 		return nil
 	}
 	s := d.Refresh()
-	if bytes <= s.Room(p) {
+	if bytes <= s.grantable(p) {
 		return nil
 	}
 	d.mu.Lock()
-	if bytes >= s.Wanted {
+	if bytes >= s.Wanted && bytes <= s.Total-s.NeedFree {
 		d.wanted = demand{bytes: bytes, until: d.o.Now().Add(wantedFor)}
 	}
 	d.mu.Unlock()
 	d.Refresh()
-	return fmt.Errorf("%w: %s is needed, and the disk of %s can spare %s", ErrNoSpace, Size(bytes), d.dir, Size(s.Room(p)))
+	return fmt.Errorf("%w: %s is needed, and the disk of %s can spare %s", ErrNoSpace, Size(bytes), d.dir, Size(s.grantable(p)))
 }
 
 // demand is the largest request that was refused recently.

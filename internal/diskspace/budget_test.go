@@ -76,8 +76,8 @@ func TestStepsAlwaysFit(t *testing.T) {
 		total := rapid.Int64Range(32*mib, 1<<44).Draw(t, "total")
 		l := Limits{MinFree: Automatic, Reserve: 32 * mib}.On(total)
 		s := Status{Total: total, Free: rapid.Int64Range(mib, total).Draw(t, "free"), NeedFree: l.Resume(), State: State(rapid.IntRange(0, 2).Draw(t, "state"))}
-		if step := s.Step(); step <= 0 || step > s.Room(Reclaim) {
-			t.Fatalf("a step of %d bytes does not fit in %d", step, s.Room(Reclaim))
+		if step := s.Step(); step <= 0 || step > s.grantable(Reclaim) {
+			t.Fatalf("a step of %d bytes does not fit in %d", step, s.grantable(Reclaim))
 		}
 		if s.Free >= s.NeedFree && s.Free-s.Step() < l.MinFree {
 			t.Fatalf("a step of %d bytes makes the disk reject writes", s.Step())

@@ -48,15 +48,19 @@ func (q *deleter) addFiles(parent *directory, paths []string, delayMs int64) {
 
 // deleteDue deletes the paths that are due. On a disk that needs space it deletes all pending paths. A reader that holds one of the files
 // can continue until it releases the file.
-func (q *deleter) deleteDue() { q.deleteEarlyOn(nil) }
+func (q *deleter) deleteDue() { q.deleteDueOr((*directory).needsSpace) }
 
-// deleteEarlyOn is like deleteDue, but also deletes all pending paths on a disk, which may be nil.
+// deleteEarlyOn deletes the paths that are due, and all pending paths on a disk. It deletes none early if the disk is not monitored.
 func (q *deleter) deleteEarlyOn(disk *diskspace.Disk) {
+	q.deleteDueOr(func(dir *directory) bool { return disk != nil && dir.disk == disk })
+}
+
+func (q *deleter) deleteDueOr(early func(*directory) bool) {
 	now := q.nowMs()
 	var due []pendingDelete
 	q.mu.Lock()
 	q.pending = slices.DeleteFunc(q.pending, func(x pendingDelete) bool {
-		if x.atMs > now && !x.parent.needsSpace() && (disk == nil || x.parent.disk != disk) {
+		if x.atMs > now && !early(x.parent) {
 			return false
 		}
 		due = append(due, x)

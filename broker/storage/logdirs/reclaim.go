@@ -45,7 +45,6 @@ func (env *environment) disks(yield func(*diskspace.Disk, *directory) bool) {
 func (d *Dirs) reclaim() {
 	for disk, dir := range d.disks {
 		if dir.needsSpace() {
-			d.deleter.deleteDue()
 			d.Retention.evictCopiedFrom(disk)
 			loop.Wake(d.Cleaner.early)
 		}

@@ -3,13 +3,16 @@ package logdirs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
@@ -17,8 +20,8 @@ import (
 	"kvorum/protocol/batch"
 )
 
-// TestFullDiskRecoversByCompaction fills a real disk with the active segment of a compacted log, while the cleaner does not run. The cleaner must then free
-// the space without ever filling the disk.
+// TestFullDiskRecoversByCompaction fills a real disk with the active segment of a compacted log, while no controller confirms a compaction. Once one
+// does, the cleaner must free the space without ever filling the disk.
 func TestFullDiskRecoversByCompaction(t *testing.T) {
 	for name, keys := range map[string]int{"ten keys": 10, "most records survive": 450} {
 		t.Run(name, func(t *testing.T) {
@@ -30,6 +33,13 @@ func TestFullDiskRecoversByCompaction(t *testing.T) {
 			o := dirsOptions(t, vfs.Default, filepath.Join(dir, "logs"))
 			o.Disks, o.Logger = map[string]*diskspace.Disk{o.Directories[0].Path: disk}, logger
 			o.Times.Probe, o.Cleaner = 20*time.Millisecond, storage.CleanerOptions{Threads: 1, KeyMemory: 1 << 20, Backoff: time.Hour}
+			var confirmations atomic.Int32
+			metadataOf(&o).confirm = func(context.Context) (deletion.Confirmation, error) {
+				if confirmations.Add(1) <= 5 {
+					return deletion.Confirmation{}, errors.New("no controller is active")
+				}
+				return deletion.Confirmation{NowMs: time.Now().UnixMilli()}, nil
+			}
 			d := mustOpenDirs(t, o)
 			c := defaultConfig()
 			c.Compact, c.Delete = true, false

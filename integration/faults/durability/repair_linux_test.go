@@ -205,7 +205,7 @@ func (p *procedure) brokerDiskIsFull() {
 	p.repeat(nil)
 }
 
-// topicWasDeleted gives each node its own disk, because brokers retain deleted topics only while 20% of the disk is free.
+// topicWasDeleted gives each node its own disk, because brokers retain deleted topics only while the disk has enough free space.
 func (p *procedure) topicWasDeleted() {
 	if !disk.InMountNamespace(p.t) {
 		return
