@@ -11,7 +11,8 @@ import (
 // second step is a purge. A replica that fetched the records before the first step and the rest of the log after the second would keep the records for good.
 //
 // A log therefore records its latest purge. A replica may continue below the end of its leader's purge only if it has copied all of its records since that
-// purge. It knows that because it takes over the leader's Purge when it starts from an empty log.
+// purge. It knows that because it takes over the leader's Purge when it starts from an empty log, and gives it up when it appends
+// the records of a log with another one.
 
 // Purge identifies the tombstones and transaction markers that a log lacks. Two logs with equal values lack the same ones.
 type Purge struct {
@@ -26,6 +27,14 @@ func (p Purge) Begin(end kafka.Offset) Purge { return Purge{End: max(p.End, end)
 
 // Complete returns the value that follows p once the records below end have been purged. salt must differ between the logs of a partition.
 func (p Purge) Complete(end kafka.Offset, salt uint64) Purge { return p.derive(max(p.End, end), salt) }
+
+// Below returns the value for a log that lacks p's tombstones only below an offset, because it gets its later records from another log.
+func (p Purge) Below(end kafka.Offset) Purge {
+	if p.End > end {
+		return p.derive(end, 0)
+	}
+	return p
+}
 
 // derive returns a Purge with a new ID, which is a SplitMix64 hash of the inputs so that a simulation is repeatable.
 func (p Purge) derive(end kafka.Offset, salt uint64) Purge {

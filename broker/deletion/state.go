@@ -84,9 +84,7 @@ func (s State) StartingAt(start kafka.Offset) State {
 
 // Truncate returns the state of a log that no longer has the offsets from end on. Other records will be written at those offsets.
 func (s State) Truncate(end kafka.Offset) State {
-	if s.Purge.End > end {
-		s.Purge = s.Purge.derive(end, 0)
-	}
+	s.Purge = s.Purge.Below(end)
 	return s.LimitLateEpochStart(end).StartingAt(min(s.Start, end))
 }
 

@@ -1,16 +1,24 @@
 package replica
 
 import (
+	"context"
 	"log/slog"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"kvorum/broker/internal/loop"
+	"kvorum/broker/replica/core"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
 )
 
@@ -126,4 +134,103 @@ func TestAFollowerOnAFullDisk(t *testing.T) {
 	if end := w.led("a").Log().LogEnd(); end != 9 {
 		t.Fatalf("got log end offset %d, want 9", end)
 	}
+}
+
+func TestReassignmentStopsBeforeProducersAreRejected(t *testing.T) {
+	d := newDisk(t)
+	w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": d.Disk})
+	w.createLocalTopic("local", 1)
+	added := partition("a", 0, other, self)
+	added.ISR, added.AddingReplicas = []kafka.BrokerID{other}, []kafka.BrokerID{self}
+	w.publish(topic("a"), added)
+	check := func(waits bool) {
+		t.Helper()
+		q, _ := w.led("a").NextFetch()
+		all := w.ps.ReassignmentProblems()
+		if q.Full != waits || len(all) > 0 != waits || waits && !strings.Contains(all[0].Remedy, "`kvorum partitions cancel --topics a`") {
+			t.Errorf("got the request %+v and the problems %+v, want a wait: %t", q, all, waits)
+		}
+	}
+	check(false)
+	d.set(d.Status().NeedFree - 1)
+	check(true)
+	w.mustProduce("local", 1)
+	w.publish(isr("a", 0, other, self)) // The high watermark now waits for this replica.
+	check(false)
+	w.publish(isr("a", 0, other))
+	check(true)
+	q, _ := w.led("a").NextFetch()
+	_, err := w.led("a").ApplyResponse(q.FetchRequest, core.FetchResponse{Diverging: noDivergence}, nil) // Nothing is left to copy.
+	must(t, err)
+	check(false)
+}
+
+// failRenames makes the renaming of a partition directory fail for lack of disk space, until the returned function has run the retries for a minute.
+func (w *world) failRenames(suffix string) (freeSpace func()) {
+	var freed atomic.Bool
+	w.fs = errorfs.Wrap(w.fs, errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if !freed.Load() && op.Kind == errorfs.OpRename && strings.HasSuffix(op.Path, suffix) {
+			return syscall.ENOSPC
+		}
+		return nil
+	}))
+	w.restart(w.image)
+	w.openAll()
+	return func() {
+		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
+		defer cancel()
+		freed.Store(true)
+		loop.RunAll(ctx, w.dirs.Run, w.ps.retryExhausted)
+	}
+}
+
+func TestRestoredLogIsOpenedOnceItsDirectoryCanBeRenamed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.createLocalTopic("a", 1)
+		w.mustProduce("a", 3)
+		freeSpace := w.failRenames("-delete")
+		w.ps.keepDeleted = time.Hour
+		w.publish(&record.RemoveTopicRecord{TopicID: topicID("a")})
+		w.createLocalTopic("a", 1)
+		wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.KafkaStorageError)
+		if freeSpace(); w.mustProduce("a", 1) != 3 {
+			t.Errorf("the restored log ends at offset %d, want 4", w.led("a").Log().LogEnd())
+		}
+	})
+}
+
+func TestIncompleteLogIsReplacedOnceItsDirectoryCanBeRenamed(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{"/logs": newDisk(t).Disk})
+		w.publish(topic("a"), partition("a", 0, self, other))
+		w.mustProduce("a", 3)
+		freeSpace := w.failRenames("/a-0")
+		must(t, w.led("a").Log().MarkGap(0))
+		w.publish(elect("a", 0, other))
+		freeSpace()
+		if q, ok := w.led("a").NextFetch(); !ok || q.Offset != 0 || w.led("a").CheckOnline() != nil || len(w.dirs.Strays.List()) != 1 {
+			t.Errorf("the replica fetches from offset %d (%t, %v), and the strays are %+v", q.Offset, ok, w.led("a").Log().Err(), w.dirs.Strays.List())
+		}
+	})
+}
+
+func TestMoveToAFullDiskFails(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		d := newDisk(t)
+		w := newDiskMonitoredWorld(t, map[string]*diskspace.Disk{second.Path: d.Disk}, second)
+		w.createLocalTopic("a", 1)
+		w.mustProduce("a", 3)
+		w.move("a", second.Path)
+		d.set(low)
+		for elapsed := time.Duration(0); elapsed < 2*time.Minute; elapsed += time.Second {
+			if w.advance(); elapsed < 20*time.Second && len(w.ps.rebuilder.Moves()) == 0 {
+				t.Fatalf("the move has ended after %v, before the disk could reclaim space", elapsed)
+			}
+			time.Sleep(time.Second)
+		}
+		if _, copying := w.dirs.Moves.FutureIn(tp("a", 0)); copying || len(w.ps.rebuilder.Moves()) > 0 || w.home("a") != directory {
+			t.Errorf("the copy exists: %t, and the replica is in %v", copying, w.home("a"))
+		}
+	})
 }

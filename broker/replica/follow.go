@@ -25,7 +25,8 @@ func (p *Partition) NextFetch() (follower.Request, bool) {
 		ask.LastEpoch = 0
 	}
 	stale := p.follower.Stale()
-	return follower.Request{FetchRequest: ask, Full: stale || !p.Log().HasSpaceFor(storage.Followers, 0), Stale: stale}, ok
+	full := stale || !p.Log().HasSpaceFor(storage.Followers, 0) || p.reassignmentLacksSpace(p.follower)
+	return follower.Request{FetchRequest: ask, Full: full, Stale: stale}, ok
 }
 
 // ApplyResponse applies the response to a fetch request to the log. records may end with a partial batch, and is not retained. On return the records are in

@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/loss"
@@ -240,10 +241,11 @@ func (p *Partition) checkHeld(c *pendingState) {
 	p.gone = fault
 }
 
-// replaceLog gives a partition an empty log. removed is the result of removing the previous log.
+// replaceLog gives a partition an empty log. removed is the result of removing the previous log. On a full disk, that removal is retried, and the new
+// log is offline until it has succeeded.
 func (p *Partition) replaceLog(a assignment, removed error) error {
 	ps, err := p.owner, removed
-	if err == nil {
+	if err == nil || vfs.Exhausted(err) {
 		var l *storage.Log
 		if l, err = ps.dirs.Create(p.name, p.topicID, p.Log().Config(), usable(a.state.Directory(ps.self))); err == nil {
 			p.log.Store(l)
@@ -324,7 +326,7 @@ func (p *Partition) closeGap(a assignment) bool {
 		p.rebuild.StopMove()
 		retained, err := p.owner.dirs.KeepAsStray(p.Log())
 		fault = p.replaceLog(a, err)
-		if r, lost := p.owner.losses.get(p); lost && fault == nil {
+		if r, lost := p.owner.losses.get(p); lost && fault == nil && retained != nil {
 			p.owner.losses.put(p, lostReplica{Loss: r.Loss, stage: lossRetained, retained: retained})
 		}
 	}

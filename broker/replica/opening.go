@@ -3,9 +3,12 @@ package replica
 import (
 	"context"
 	"errors"
+	"time"
 
+	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
+	"kvorum/internal/vfs"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
@@ -69,12 +72,15 @@ func (p *Partition) openAndApply(c *pendingState) {
 	}
 }
 
-// openFailed takes a partition offline because its log could not be opened.
+// openFailed takes a partition offline because its log could not be opened. The caller must hold openMu.
 func (p *Partition) openFailed(err error) {
 	if errors.Is(err, errUnconfirmed) {
 		p.owner.logger.Warn("not creating a log until a controller confirms the partition", "partition", p.name)
 	} else {
 		p.owner.logger.Error("cannot open log", "partition", p.name, "error", err)
+	}
+	if p.exhausted = vfs.Exhausted(err); p.exhausted {
+		loop.Wake(p.owner.openExhausted)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,6 +111,33 @@ func (ps *Partitions) openCold(ctx context.Context) {
 				p.ensureOpen()
 			}
 		}
+	}
+}
+
+// exhaustedRetryDelay is the pause before another attempt to open a log that lacked disk space or file descriptors.
+const exhaustedRetryDelay = 5 * time.Second
+
+// retryExhausted opens the logs that lacked disk space or file descriptors, until ctx is done. Package logdirs retries only the logs that it already lists,
+// which a log is not while its directory has yet to be renamed.
+func (ps *Partitions) retryExhausted(ctx context.Context) {
+	for {
+		if loop.Await(ctx, ps.clock, ps.openExhausted, loop.Forever); !loop.Sleep(ctx, ps.clock, exhaustedRetryDelay) {
+			return
+		}
+		for _, p := range ps.Hosted() {
+			if ctx.Err() == nil && p.Log() == nil && p.cold.Load() == nil {
+				p.retryIfExhausted()
+			}
+		}
+	}
+}
+
+func (p *Partition) retryIfExhausted() {
+	p.openMu.Lock()
+	defer p.openMu.Unlock()
+	if p.exhausted && p.Log() == nil {
+		p.exhausted = false
+		p.owner.retryOpen(p)
 	}
 }
 

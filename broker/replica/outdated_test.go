@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -24,10 +25,16 @@ func newOutdatedPair(t *testing.T) (*pair, *disk) {
 	w.publish(topicConfig("orders", "delete.retention.ms", "0"),
 		&record.RegisterBrokerRecord{BrokerID: third, BrokerEpoch: epochOf(third), IncarnationID: kafka.UUID{3},
 			EndPoints: []record.Endpoint{{Name: "INTERNAL", Host: "broker3", Port: 9092}}})
-	b := batch.NewBuilder(batch.Compression{})
-	b.Add(1000, []byte("unique"), nil)
-	in := []ProducePartition{{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0)}}
-	must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: 1000}, in, nil)[0].Err)
+	produce := func(key string, value []byte) {
+		b := batch.NewBuilder(batch.Compression{})
+		b.Add(1000, []byte(key), value)
+		in := []ProducePartition{{TopicPartition: tp("orders", 0), Records: b.AppendTo(nil, 0, 0)}}
+		must(t, w.leader.ps.Produce(t.Context(), ProduceOptions{Acks: 1, NowMs: 1000}, in, nil)[0].Err)
+	}
+	for i := range 3 { // These survive compaction, and a copy needs a fetch for each.
+		produce(fmt.Sprint(i), make([]byte, 300))
+	}
+	produce("unique", nil)
 	w.leader.mustProduce("orders", 10)
 	l := w.leader.led("orders").Log()
 	w.leader.publish(broker(self, true)) // The high watermark would wait for a follower that may rejoin.

@@ -27,7 +27,7 @@ func (p *Partition) pauseCopy(o *FetchOptions, r *FetchResult) bool {
 	}
 	fetched := core.FollowerFetched{ID: o.Replica, BrokerEpoch: o.BrokerEpoch, Offset: r.from, NowMs: o.nowMs}
 	p.mu.Lock()
-	needed := p.leader == nil || p.leader.UnderMinISR() || p.leader.AwaitsAfter(fetched)
+	needed := p.leader != nil && (p.leader.UnderMinISR() || p.leader.AwaitsAfter(fetched))
 	p.mu.Unlock()
 	return !needed && p.pause(r, p.copyFlow(o.Replica))
 }

@@ -29,6 +29,8 @@ type Partition struct {
 	cold   atomic.Pointer[pendingState]
 	// wasRefused is true if this process assigned the replica to the lost directory because its topic was tiered. openMu guards it.
 	wasRefused bool
+	// exhausted is true if the last attempt to open the log lacked disk space or file descriptors. openMu guards it.
+	exhausted bool
 
 	// role is held shared during an append or a read, and exclusively during a role change. An operation that started in one leader epoch therefore
 	// completes before the next epoch begins.

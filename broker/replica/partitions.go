@@ -123,11 +123,12 @@ type Partitions struct {
 	lastSettings  atomic.Pointer[settings]
 	straysScanned bool // the scan for stray logs has run
 	// unconfirmed is true while no live quorum has confirmed the image. See MarkUnconfirmed.
-	unconfirmed atomic.Bool
-	acksAll     bool // require acks=all while unconfirmed
-	counters    counters
-	published   chan struct{} // closed by the first Publish
-	coldAdded   chan struct{} // capacity 1; signals that there are cold partitions
+	unconfirmed   atomic.Bool
+	acksAll       bool // require acks=all while unconfirmed
+	counters      counters
+	published     chan struct{} // closed by the first Publish
+	coldAdded     chan struct{} // capacity 1; signals that there are cold partitions
+	openExhausted chan struct{} // capacity 1; signals that Partition.exhausted has been set
 
 	mu     sync.RWMutex
 	hosted map[kafka.TopicPartition]*Partition
@@ -144,7 +145,8 @@ func New(c Config) *Partitions {
 		faults: c.Faults, scheduler: c.Scheduler,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
 		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),
-		incarnations: c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
+		openExhausted: make(chan struct{}, 1),
+		incarnations:  c.Incarnations, losses: losses{wake: make(chan struct{}, 1), replicas: map[*Partition]lostReplica{}},
 	}
 	ps.leaderThrottle = newThrottle(c.Clock, "leader.replication.throttled.rate", "leader.replication.throttled.replicas", c.ThrottleWindow)
 	ps.followerThrottle = newThrottle(c.Clock, "follower.replication.throttled.rate", "follower.replication.throttled.replicas", c.ThrottleWindow)

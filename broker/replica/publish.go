@@ -239,6 +239,7 @@ func (p *Partition) end(why error) {
 
 // stop ends the partition's role and makes it fail every request with why. The caller must hold openMu.
 func (p *Partition) stop(why error) {
+	p.exhausted = false
 	p.owner.fetchers.Remove(p)
 	p.role.Lock()
 	defer p.role.Unlock()
@@ -270,7 +271,12 @@ func (ps *Partitions) apply(a assignment, im *image.Image, set *settings) {
 		ps.host(p)
 		return
 	}
-	if !p.updatePending(c) && p.fault() == nil {
+	if p.updatePending(c) {
+		return
+	}
+	p.openMu.Lock() // A retry clears the fault before it has opened the log.
+	defer p.openMu.Unlock()
+	if p.fault() == nil {
 		p.applyRole(a, ps.coreState(a, im, set.of(tp.Topic).minISR))
 	}
 }

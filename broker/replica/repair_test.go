@@ -184,7 +184,7 @@ func (w *pair) sync(t *testing.T) {
 		if q.Noted {
 			in.Note = &q.Note
 		}
-		got := w.leader.follow(self, in)
+		got := w.leader.follow(w.follower.id, in)
 		data, err := got.Records.AppendTo(nil)
 		got.Records.Release()
 		if err != nil || got.Err != nil {

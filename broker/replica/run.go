@@ -12,7 +12,7 @@ import (
 // when ctx is done and all its goroutines have exited.
 func (ps *Partitions) Run(ctx context.Context) {
 	loop.RunAll(ctx,
-		ps.reportISRs, ps.reportDirectories, ps.watchLag, ps.watchSlowFollowers, ps.fetchers.Run, ps.openCold,
+		ps.reportISRs, ps.reportDirectories, ps.watchLag, ps.watchSlowFollowers, ps.fetchers.Run, ps.openCold, ps.retryExhausted,
 		ps.rebuilder.RunMoves, ps.repairer.Run, ps.runRepairs, ps.truncationGuard.Run, ps.runLosses,
 		func(ctx context.Context) { ps.ledger.Run(ctx, ps.controller.Do, ps.clock) },
 	)

@@ -55,6 +55,9 @@ func (f *Follower) Matched() bool { return f.leader.Known() }
 // That leader cannot have added the follower to the ISR.
 func (f *Follower) CatchingUp() bool { return f.Matched() && !f.caughtUp }
 
+// HasCaughtUp reports whether the log has reached the leader's high watermark in this epoch, so that the leader may have added the follower to the ISR.
+func (f *Follower) HasCaughtUp() bool { return f.caughtUp }
+
 // reach records that the log ends at the given offset.
 func (f *Follower) reach(end kafka.Offset) {
 	f.caughtUp = f.caughtUp || f.leader.Known() && end >= f.committed
@@ -148,8 +151,10 @@ type LogChange struct {
 	// needs no copy of the records whose deletion the leader has proven.
 	Discards     Commitment
 	DiscardsFrom kafka.Offset
-	// InheritPurge durably takes over the purge in Note before anything is appended. Rebuild reports that the follower has become Stale.
-	InheritPurge, Rebuild bool
+	// Purge, unless it is nil, durably replaces the log's purge before anything is appended.
+	Purge *deletion.Purge
+	// Rebuild reports that the follower has become Stale.
+	Rebuild bool
 	// Append appends the response's batches whose leader epoch is at most UpToEpoch. A batch with a later epoch comes from a leader that deposed the
 	// sender, and may still be truncated there.
 	Append    bool
@@ -226,8 +231,15 @@ func (f *Follower) follow(requested FetchRequest, a FetchResponse, at Position) 
 		d.Append = false
 	case deletion.Rebuild:
 		d.Append, d.Rebuild, f.stale = false, !f.stale, true
-	default:
-		d.InheritPurge, f.stale = next == deletion.Inherit, false
+	case deletion.Inherit:
+		f.stale = false
+		d.Purge = &a.Note.Purge
+	case deletion.Continue:
+		f.stale = false
+		// These records may include some that the log's earlier source has removed. That source must not continue the log past their tombstones.
+		if own := at.Note.Purge; d.Append && own.End > at.End && (a.Note == nil || a.Note.Purge != own) {
+			d.Purge = new(own.Below(at.End))
+		}
 	}
 	return d
 }

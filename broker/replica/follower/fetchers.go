@@ -20,6 +20,8 @@ type Replica interface {
 	Log() *storage.Log
 	// NextFetch returns what to request next, or false if there is nothing to fetch until the partition is assigned again.
 	NextFetch() (Request, bool)
+	// HasSpaceToFollow reports whether the replica may append some bytes.
+	HasSpaceToFollow(bytes int) bool
 	// ApplyResponse applies a response to the log, and reports whether the request was still current. Flush must be called before the next fetch.
 	ApplyResponse(requested core.FetchRequest, a core.FetchResponse, records []byte) (bool, error)
 	Flush() error

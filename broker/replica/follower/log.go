@@ -33,8 +33,8 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 		source, awaited = d.Note.Compaction, d.Note.Awaited
 	}
 	var err error
-	if d.InheritPurge {
-		err = l.Deletions().InheritPurge(d.Note.Purge)
+	if d.Purge != nil {
+		err = l.Deletions().InheritPurge(*d.Purge)
 	}
 	switch {
 	case err != nil:

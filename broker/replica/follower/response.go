@@ -11,7 +11,6 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/repair"
 	"kvorum/broker/replica/core"
-	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/protocol/batch"
 	"kvorum/protocol/errcode"
@@ -152,7 +151,7 @@ func (f *fetcher) processPartition(ctx context.Context, l *fetchState, p *kmsg.F
 		return
 	}
 	f.client.Throttle.Count(l.partition.Name(), len(p.RecordBatches))
-	if a.Records && (l.sent().Stale || !l.partition.Log().HasSpaceFor(storage.Followers, len(p.RecordBatches))) {
+	if a.Records && (l.sent().Stale || !l.partition.HasSpaceToFollow(len(p.RecordBatches))) {
 		f.applyWithoutRecords(l, a)
 		return
 	}

@@ -249,7 +249,8 @@ func (g *TruncationGuard) Problems() []problem.Problem {
 	for b, why := range g.blockages() {
 		remedy := fmt.Sprintf("fix the error on broker %d, which retries automatically: %v", g.client.Self, why.cause)
 		if errors.Is(why.cause, storage.ErrNoSpace) {
-			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically", why.dir, g.client.Self)
+			remedy = fmt.Sprintf("free disk space in %s on broker %d, which retries automatically; `kvorum cluster log-dirs` shows what uses it",
+				why.dir, g.client.Self)
 		}
 		found := problem.Problem{
 			Kind: problem.TruncationBlocked, Partitions: []string{b.r.p.Name().String()}, Remedy: remedy,

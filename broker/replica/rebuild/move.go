@@ -46,6 +46,9 @@ const notAligned = -1
 // moveReportRetryMs is how long to wait for the image to show the new directory before reporting it to the controllers again.
 const moveReportRetryMs = 10_000
 
+// maxFullRetries gives the target about a minute to reclaim space. The move then fails, because it keeps that disk full and its source from being compacted.
+const maxFullRetries = 6
+
 // errMoveCanceled declines the swap of a move that has ended since its last chunk.
 var errMoveCanceled = errors.New("the move was canceled")
 
@@ -173,6 +176,8 @@ func (m *Move) Advance(ctx context.Context) int {
 		// The future log's directory has failed, or the partition was removed from this broker.
 		r.StopMove()
 		r.client.Log.Warn("log directory move failed", "partition", name, "error", err)
+	case errors.Is(err, errMoveFull) && m.failures >= maxFullRetries:
+		r.client.Log.Error("log directory move failed", "partition", name, "error", errors.Join(err, m.cancel()))
 	case err != nil && !errors.Is(err, errMoveCanceled):
 		m.failures++
 		delayMs := backoff.Schedule{Initial: time.Second, Max: aging.Scale(time.Minute)}.Delay(m.failures).Milliseconds()
@@ -185,6 +190,17 @@ func (m *Move) Advance(ctx context.Context) int {
 		m.failures = 0
 	}
 	return n
+}
+
+// cancel ends the move and removes its copy, unless another move has replaced it.
+func (m *Move) cancel() error {
+	m.r.p.Role().Lock()
+	defer m.r.p.Role().Unlock()
+	if !slices.Contains(m.r.Moves(), m) {
+		return nil
+	}
+	m.r.StopMove()
+	return m.r.removeCopy()
 }
 
 // reportTarget reports the move's target directory to the controllers.

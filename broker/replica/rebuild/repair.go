@@ -148,6 +148,8 @@ type fetchedCopy struct {
 	follower *core.Follower
 	// replicaLog is log if the copy fetches as the replica, and nil if it fetches as a consumer.
 	replicaLog *storage.Log
+	// fromFollower is true if source is not the leader. Such a source may only extend the copy.
+	fromFollower bool
 }
 
 // Log implements Copy.
@@ -232,6 +234,9 @@ func (c *fetchedCopy) fetch(ctx context.Context) (fetched, error) {
 	if !ok {
 		return fetched{}, ErrLeaderChanged
 	}
+	if c.fromFollower && (a.Note == nil || d.Truncate || d.Restart || d.Rebuild) { // Without a note, the source's purges are unknown.
+		return fetched{}, errCannotContinue
+	}
 	if !c.log.HasSpaceFor(storage.Moves, len(records)) {
 		if c.replicaLog != nil && c.log.LogEnd() >= a.HighWatermark {
 			return fetched{}, errWaitsForSpace
@@ -245,9 +250,8 @@ func (c *fetchedCopy) fetch(ctx context.Context) (fetched, error) {
 	case err != nil:
 		return fetched{}, err
 	case d.Rebuild:
-		r.client.Log.Info("repair copy has missed tombstones or was compacted beyond a truncation, restarting the copy", "partition", r.p.Name())
 		c.follower.Rebuilt()
-		return fetched{}, c.log.TruncateFullyAndStartAt(0)
+		return fetched{}, c.resumeOrRestart(ctx, a.Note)
 	case a.OutOfRange || a.Diverging.Epoch != kafka.NoEpoch:
 		return fetched{}, nil
 	}
