@@ -20,7 +20,12 @@ import (
 // In a crowded layout, other files keep each broker's disks 50 to 97% full, also between the rounds. They always leave the space for the live data, so the
 // brokers must become healthy with what they can reclaim.
 
-var crowding = []kind{{plan.Kind{Name: "crowd-disk", Weight: 5, Longest: 1, Needs: func(l plan.Layout) bool { return l.Crowded }}, step.crowdDisk}}
+var crowding = []kind{
+	{plan.Kind{Name: "crowd-disk", Weight: 5, Longest: 1, Needs: crowded}, step.crowdDisk},
+	{plan.Kind{Name: "miss-purge", Weight: 3, Longest: 1, Needs: crowded, Restarts: true}, step.missPurge},
+}
+
+func crowded(l plan.Layout) bool { return l.Crowded }
 
 const (
 	leastPercent, mostPercent = 50, 97
@@ -50,6 +55,26 @@ func (s step) crowdDisk(context.Context) error {
 	percent := plan.Pick(s.rand, mostPercent, mostPercent, leastPercent+s.rand.Int64N(mostPercent-leastPercent))
 	d.SetBallast(min(d.Size()/100*percent, mostBallast(s.node, d)))
 	s.note("%s, leaving %d MiB for the node", name, (d.Size()-d.Ballast())>>20)
+	return nil
+}
+
+// missPurge stops a broker until the other replicas of the large topic have purged tombstones. It usually crowds the broker's disks too, so that the rebuild
+// does not fit.
+func (s step) missPurge(ctx context.Context) error {
+	if s.node.Roles == site.Controller || !s.missingPurge.TryLock() {
+		return errSkipped
+	}
+	defer s.missingPurge.Unlock()
+	defer s.node.Stop(s.signal())()
+	s.For = plan.Seconds(workload.BulkPurgeTime.Seconds())
+	if err := s.hold(ctx, s.node); err != nil || s.oneIn(4) || !s.node.DiskAccess.TryLock() {
+		return err
+	}
+	defer s.node.DiskAccess.Unlock()
+	for _, d := range s.node.Disks {
+		d.SetBallast(min(d.Size()/100*mostPercent, mostBallast(s.node, d)))
+	}
+	s.note("crowds the disks of %v", s.node)
 	return nil
 }
 

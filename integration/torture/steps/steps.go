@@ -38,9 +38,9 @@ type System struct {
 	// These faults replace each other instead of adding up, so only one of each runs at a time.
 	dnsFault, bucketFault, clockFault sync.Mutex
 	// These actions do not overlap with themselves.
-	restarting, renewing sync.Mutex
-	lastTopic            atomic.Int64
-	disposables          atomic.Int32 // the number of calls of nextDisposable
+	restarting, renewing, missingPurge sync.Mutex
+	lastTopic                          atomic.Int64
+	disposables                        atomic.Int32 // the number of calls of nextDisposable
 
 	mu         sync.Mutex
 	rejections map[string][]time.Time // by kind of step, since its last success

@@ -18,6 +18,9 @@ const (
 	bulkTombstones, bulkLag = 5 * time.Second, 20 * time.Second
 )
 
+// BulkPurgeTime is the time in which a replica of BulkTopic usually purges a new tombstone. That takes two compactions, of which each waits for a roll.
+const BulkPurgeTime = 3*bulkLag + bulkTombstones
+
 func (s Spec) bulk() bool { return s.Name == BulkTopic }
 
 // bulkConfigs restores the default segment sizes, so that compaction merges the partition into one segment if it can.
