@@ -74,7 +74,7 @@ var (
 	descBalancerStuck = desc("kvorum_balancer", "stuck", "1 if the balancer or a decommission has work and has made no progress for ten intervals, otherwise 0.")
 	descEvaluations   = desc("kvorum_balancer", "evaluations_total", "Number of times that the balancer has evaluated the cluster.")
 	descMovedBytes    = desc("kvorum_balancer", "moved_bytes_total", "Size in bytes of the balancer's completed moves, as far as it is known.")
-	descBackOffs      = desc("kvorum_balancer", "back_offs_total", "Number of times that the balancer has lowered its throttle because of latency or ISR health.")
+	descBackOffs      = desc("kvorum_balancer", "back_offs_total", "Number of times that the balancer has lowered its throttle because replicas fell out of sync.")
 )
 
 // collectBalancer exports the balancer's metrics. Only the active controller has them.

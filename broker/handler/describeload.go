@@ -13,7 +13,7 @@ import (
 	"kvorum/protocol/load"
 )
 
-// describeLoad handles a kvorum-specific request. It reports this broker's disk usage, traffic and produce latency, which the balancer plans with.
+// describeLoad handles a kvorum-specific request. It reports this broker's disk usage and traffic, which the balancer plans with.
 func (h *Handlers) describeLoad(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	q, err := load.ParseQuery(req.Document)
 	if err != nil {

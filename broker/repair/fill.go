@@ -69,6 +69,8 @@ type filling struct {
 	indexErr  error
 	// undecided is true if a source does not know the outcome of a transaction in the range.
 	undecided bool
+	// ignoresEarlier is true if the edits do not consider the transactions that seem to be open before the range.
+	ignoresEarlier bool
 	// needsForce is true if a skip may be rejected unless it is forced.
 	needsForce bool
 	// gapsDoubted is true if the gaps of the sources count as lost records.

@@ -33,7 +33,7 @@ func (a *attempt) reconcile(ctx context.Context, f *filling, accepted bool) (usa
 		if f.Reconciled = markerMayBeGone || coincidence; !f.Reconciled {
 			return true, nil
 		}
-		if f.Fitness() != core.Reconcilable && !accepted {
+		if (f.Fitness() != core.Reconcilable || f.ignoresEarlier) && !accepted {
 			return false, nil
 		}
 	}
@@ -60,8 +60,9 @@ func (a *attempt) transactionEdits(ctx context.Context, f *filling) (_ core.Edit
 		if err != nil {
 			return core.Edits{}, err
 		}
-		if !a.history.incomplete || f.Fitness() != core.Ready { // Two ranges that fit would otherwise wait for each other's markers.
-			s.OpenBefore = before.open()
+		if s.OpenBefore = before.open(); a.history.incomplete && f.Fitness() == core.Ready { // Two ranges that fit must not wait for each other's markers.
+			f.ignoresEarlier = len(s.OpenBefore) > 0
+			s.OpenBefore = nil
 		}
 	}
 	if s.Sequels, err = sequels(ctx, a.log, f.ledger.Unfinished(s.OpenBefore), f.To); err != nil {

@@ -363,7 +363,7 @@ func (t *Task) warnOfMissingLoads(loads load.Snapshot, e *evaluation) {
 		e.warnings = append(e.warnings, fmt.Sprintf("no load report from %s, so %s: %.500s", brokersText(missing), effect, cmp.Or(problem, "no response")))
 	}
 	if len(sizesOnly) > 0 {
-		e.warnings = append(e.warnings, fmt.Sprintf("no traffic or latency from %s, because Apache Kafka and earlier releases report only sizes",
+		e.warnings = append(e.warnings, fmt.Sprintf("no traffic from %s, because Apache Kafka and earlier releases report only sizes",
 			brokersText(sizesOnly)))
 	}
 }
