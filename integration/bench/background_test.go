@@ -77,17 +77,19 @@ func TestBackgroundWork(t *testing.T) {
 				syncDisks()
 				touchFreeMemory(t, 2*c.bytes)
 				load := startTimedLoad(t, live)
-				time.Sleep(time.Second) // The producer connects.
+				load.awaitSteadyState(t)
 				before := period{time.Now(), time.Now().Add(idlePeriod)}
 				time.Sleep(idlePeriod)
 				during, rate := c.run(t, job)
 				load.stop()
+				c.deleteTopic(t, job.topic)
 				idle = append(idle, load.latencies(before)...)
 				busy = append(busy, load.latencies(during)...)
 				job = kind.prepare(c, t)
 				syncDisks()
 				touchFreeMemory(t, 2*c.bytes)
 				_, soloRate := c.run(t, job)
+				c.deleteTopic(t, job.topic)
 				soloRates = append(soloRates, soloRate)
 				shares = append(shares, rate/soloRate)
 			}
@@ -117,8 +119,7 @@ func startBackgroundCluster(t *testing.T) *backgroundCluster {
 	}
 }
 
-// run runs a job from its first progress until it is nearly complete or workPeriod has passed, and returns that period and the throughput. It then deletes
-// the topic.
+// run runs a job from its first progress until it is nearly complete or workPeriod has passed, and returns that period and the throughput.
 func (c *backgroundCluster) run(t *testing.T, job backgroundJob) (p period, bytesPerSecond float64) {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
@@ -126,7 +127,6 @@ func (c *backgroundCluster) run(t *testing.T, job backgroundJob) (p period, byte
 	defer func() {
 		stop()
 		running.Wait()
-		c.deleteTopic(t, job.topic)
 	}()
 	running.Go(func() { job.start(ctx) })
 	awaitProgress(t, job.progress)
@@ -286,6 +286,21 @@ func startTimedLoad(t *testing.T, topic dataTopic) *timedLoad {
 		}
 	})
 	return l
+}
+
+// awaitSteadyState waits until the producer has connected and the disk has recovered from the preparation, which would otherwise inflate the latency without
+// work, and thereby flatter the ratio.
+func (l *timedLoad) awaitSteadyState(t *testing.T) {
+	t.Helper()
+	const steadyLatency = 50 * time.Millisecond
+	for started := time.Now(); time.Since(started) < 20*time.Second; {
+		second := period{time.Now(), time.Now().Add(time.Second)}
+		time.Sleep(time.Second + steadyLatency)
+		if all := l.latencies(second); len(all) >= 990 && quantile(all, 0.99) < steadyLatency {
+			return
+		}
+	}
+	t.Log("the latency without work has not settled")
 }
 
 // latencies returns the latencies of the records that were sent in a period.
