@@ -221,7 +221,7 @@ func (c *backgroundCluster) prepareReassignment(t *testing.T) backgroundJob {
 func (c *backgroundCluster) prepareScrub(t *testing.T) backgroundJob {
 	p := c.fill(t, 3, map[string]string{})
 	before := deviceReads(t, c.Nodes[0])
-	progress := func() int64 { return max(int64(deviceReads(t, c.Nodes[0])-before)-1<<20, 0) } // Other reads are smaller than 1 MiB.
+	progress := func() int64 { return max(int64(deviceReads(t, c.Nodes[0])-before)-32<<20, 0) } // The node also reads its evicted pages.
 	return backgroundJob{topic: p.Topic, progress: progress, start: func(ctx context.Context) {
 		// The command is interrupted, because its polls authenticate with every broker. A background pass has no such cost.
 		ctx, interrupt := context.WithCancel(ctx)
