@@ -164,6 +164,24 @@ func TestHighWatermarkWaitsForProposedMember(t *testing.T) {
 	wantHW(t, l, 20)
 }
 
+func TestHighWatermarkDoesNotWaitForTheBacklogOfAReturningFollower(t *testing.T) {
+	l := lead(state(1, 1, 2, 1, 1), 10, 10)
+	l.follower(2).fetch(fetch(2, 10, 1000), 10) // It was in sync, and then misses five seconds.
+	l.Step(Appended{End: 1000, NowMs: 6000})
+	l.Step(fetch(2, 10, 6001))
+	l.Step(Appended{End: 1010, NowMs: 6002})
+	l.Step(fetch(2, 20, 6003))
+	wantHW(t, l, 1010)
+
+	l.Step(Appended{End: 1020, NowMs: 6004})
+	l.Step(fetch(2, 1010, 6005)) // It is now one fetch behind, and needs the high watermark to wait.
+	l.Step(Appended{End: 1030, NowMs: 6006})
+	wantHW(t, l, 1020)
+	if e := l.Step(fetch(2, 1020, 6007)); !slices.Equal(members(e.Propose), []kafka.BrokerID{1, 2}) {
+		t.Errorf("got the proposal %v", members(e.Propose))
+	}
+}
+
 func TestISRExpansionConditions(t *testing.T) {
 	fenced := state(1, 1, 2, 1, 1)
 	fenced.Replicas[1].Active = false
