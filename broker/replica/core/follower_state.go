@@ -25,6 +25,8 @@ type follower struct {
 	leaderEnd   kafka.Offset
 	fetchedAtMs int64
 	caughtUpMs  int64
+	// cycleMs is the time between the last two fetches if the second has reached the leaderEnd of the first, and otherwise 0.
+	cycleMs int64
 }
 
 // longAgo is a time that exceeds any allowed lag, but is far from overflowing in a subtraction.
@@ -48,11 +50,13 @@ func (f *follower) resetForEpoch(inISR bool, nowMs int64) {
 
 // fetch records the follower's fetch position (Replica.updateFetchStateOrThrow in Apache Kafka).
 func (f *follower) fetch(e FollowerFetched, leaderEnd kafka.Offset) {
+	f.cycleMs = 0
 	switch {
 	case e.Offset >= leaderEnd:
 		f.caughtUpMs = max(f.caughtUpMs, e.NowMs)
 	case f.leaderEnd >= 0 && e.Offset >= f.leaderEnd:
 		f.caughtUpMs = max(f.caughtUpMs, f.fetchedAtMs)
+		f.cycleMs = e.NowMs - f.fetchedAtMs
 	}
 	if e.Full {
 		f.caughtUpMs = longAgo // it cannot catch up until it has disk space again
@@ -66,6 +70,11 @@ func (f *follower) fetch(e FollowerFetched, leaderEnd kafka.Offset) {
 func (f *follower) caughtUp(leaderEnd kafka.Offset, nowMs, lagMaxMs int64) bool {
 	return f.end == leaderEnd || nowMs-f.caughtUpMs <= lagMaxMs
 }
+
+// rejoinLagMs returns for how long after it has caught up the high watermark waits for a follower outside the ISR. Without that wait, the follower might never
+// reach a high watermark that keeps moving. It needs two fetches for that. Apache Kafka allows replica.lag.time.max.ms, which stops all commits until a
+// restarted follower has copied what it has missed.
+func (f *follower) rejoinLagMs() int64 { return max(2000, 3*f.cycleMs) }
 
 // eligible reports whether the controller would add the follower to the ISR, which requires that its broker is active and that the registered
 // incarnation is the one that fetched (KIP-841, KIP-903).

@@ -214,13 +214,9 @@ func (l *Leader) Proposed() *Proposal { return l.proposal }
 
 func (l *Leader) inISR(id kafka.BrokerID) bool { return slices.Contains(l.isr, id) }
 
-// maxRejoinLagMs is how far a follower outside the ISR may lag if the high watermark waits for it. Without that wait, it might never reach a high watermark
-// that keeps moving. Apache Kafka allows replica.lag.time.max.ms, which stops all commits until a restarted follower has copied what it has missed.
-const maxRejoinLagMs = 2000
-
 // awaits reports whether the high watermark waits for a follower.
 func (l *Leader) awaits(f *follower, nowMs int64) bool {
-	return l.InMaximalISR(f.id) || f.eligible() && !l.heldDown(f, nowMs) && f.caughtUp(l.end, nowMs, min(l.lagMaxMs, maxRejoinLagMs))
+	return l.InMaximalISR(f.id) || f.eligible() && !l.heldDown(f, nowMs) && f.caughtUp(l.end, nowMs, min(l.lagMaxMs, f.rejoinLagMs()))
 }
 
 // AwaitsAfter reports whether the high watermark waits for a follower once its fetch has been recorded. Delaying that fetch would delay commits.

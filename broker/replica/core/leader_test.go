@@ -182,6 +182,20 @@ func TestHighWatermarkDoesNotWaitForTheBacklogOfAReturningFollower(t *testing.T)
 	}
 }
 
+func TestFollowerWithSlowFetchesRejoinsUnderLoad(t *testing.T) {
+	for _, cycleMs := range []int64{10, 1200, 3000} {
+		l, joined := lead(state(1, 1, 2, 1, 1), 10, 10), false
+		for cycle, fetched := int64(1), kafka.Offset(0); cycle <= 3 && !joined; cycle++ {
+			joined = l.Step(fetch(2, fetched, 60_000+cycle*cycleMs)).Propose != nil
+			fetched = l.end
+			l.Step(Appended{End: l.end + 10, NowMs: 60_000 + (cycle+1)*cycleMs - 1})
+		}
+		if !joined {
+			t.Errorf("a follower that fetches every %d ms stays outside the ISR", cycleMs)
+		}
+	}
+}
+
 func TestISRExpansionConditions(t *testing.T) {
 	fenced := state(1, 1, 2, 1, 1)
 	fenced.Replicas[1].Active = false
