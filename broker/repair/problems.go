@@ -76,14 +76,15 @@ func (d Damage) problem(self kafka.BrokerID) problem.Problem {
 		p.Remedy = "start all replicas; if this persists, give up the records with `" + skip + " --force`"
 	case d.State == Waiting:
 		p.Remedy = "start all replicas, and resolve any corruption that the leader reports"
+	case d.offline:
+		p.Summary = fmt.Sprintf("a corrupt log on broker %d is offline: %v", self, d.Err)
+		p.Remedy = "if another replica is intact, wait for the copy, which needs disk space for the partition; otherwise repair the file, which the broker " +
+			"reads again every minute; as a last resort, stop the brokers, move the partition's directory out of their log directories, start them, " +
+			"and give up its records with `kvorum cluster losses accept " + d.Partition.Topic + "`"
 	case d.State == Rebuilding:
 		p.Remedy = "wait; if this persists, make sure that another broker is the leader, and that this one has disk space for a second copy of the partition, " +
 			"or " + moveReplica
-		if d.offline {
-			p.Summary += fmt.Sprintf(", because its log is offline (%v)", d.Err)
-			p.Remedy += "; if the log of every replica is offline, stop the brokers, move the partition's directory out of their log directories, " +
-				"start them, and run `kvorum cluster losses accept " + d.Partition.Topic + "`"
-		} else if d.leads && d.incompatible {
+		if d.leads && d.incompatible {
 			p.Remedy += "; if the other replicas are corrupt too, accept copies that may revive deleted keys with `" + skip + " --force`"
 		}
 	case d.State == Unrecoverable:

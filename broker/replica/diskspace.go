@@ -19,7 +19,7 @@ func (p *Partition) HasSpaceToFollow(bytes int) bool {
 // reassignmentLacksSpace reports whether a reassignment is adding the replica on a disk that has no space for copies. That excludes a replica for which writes
 // may wait. The caller must hold mu.
 func (p *Partition) reassignmentLacksSpace(f *core.Follower) bool {
-	if f.HasCaughtUp() || p.Log().HasSpaceFor(storage.Moves, 0) {
+	if f.HasCaughtUp() || p.Log().HasSpaceFor(storage.Reassignments, 0) {
 		return false
 	}
 	self, state := p.owner.self, p.owner.image.Load().Partition(p.topicID, p.name.Partition)

@@ -152,7 +152,7 @@ func TestReassignmentStopsBeforeProducersAreRejected(t *testing.T) {
 		}
 	}
 	check(false)
-	d.set(d.Status().NeedFree - 1)
+	d.set(d.Status().NeedFree + 1<<20)
 	check(true)
 	w.mustProduce("local", 1)
 	w.publish(isr("a", 0, other, self)) // The high watermark now waits for this replica.

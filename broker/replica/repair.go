@@ -211,7 +211,9 @@ func (r *repairs) maybeRepair(ctx context.Context, p *Partition) {
 		p.repairFailure.Store(nil)
 		rest.failures = 0 // The copy was running, so an earlier failure is over.
 	default:
-		p.repairFailure.Store(&err)
+		if !a.Stale || rest.failures >= failuresBeforeDrop { // Until the drop has been tried, no operator is needed.
+			p.repairFailure.Store(&err)
+		}
 		rest.failures++
 		rest.untilMs = r.ps.nowMs() + backoff.Schedule{Initial: time.Second, Max: aging.Scale(maxRepairBackoff)}.Delay(rest.failures).Milliseconds()
 		if why := err.Error(); why != rest.why {

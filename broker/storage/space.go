@@ -23,8 +23,9 @@ type Writer uint8
 
 // The writers, in the order in which they are rejected as a disk fills up.
 const (
-	Clients Writer = iota
+	Reassignments Writer = iota
 	Moves
+	Clients
 	Followers
 	Coordinators
 )
@@ -38,6 +39,8 @@ func hasSpace(w Writer, s diskspace.Status) bool {
 	switch w {
 	case Clients:
 		return s.State == diskspace.Enough
+	case Reassignments: // Unlike a move or a repair, the copy keeps its space while it waits, so it leaves more to the producers.
+		return s.State == diskspace.Enough && s.Available() >= s.NeedFree/2*3
 	case Moves:
 		return s.State == diskspace.Enough && s.Available() >= s.NeedFree
 	case Followers:

@@ -159,7 +159,7 @@ func problemOf(cause loss.Cause, all []loss.Loss) problem.Problem {
 	}
 	p := problem.Problem{
 		Kind: problem.LossRecorded, Impact: text[1],
-		Remedy: "review `kvorum cluster losses list`, restore the data if you can, and then run `kvorum cluster losses clear`",
+		Remedy: "review `kvorum cluster losses list`, restore the data if you can, and then run `kvorum cluster losses clear --all`",
 	}
 	var named []string
 	for i, l := range all {

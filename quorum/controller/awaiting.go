@@ -104,7 +104,7 @@ func (o leaderlessReason) problem(brokers []kafka.BrokerID) problem.Problem {
 		p.Kind = problem.LossUnaccepted
 		p.Summary = "the best log has lost records, so consumers would skip them, or a leader would give their offsets to other records"
 		p.Impact = "the partitions cannot be read or written until an operator accepts the loss"
-		p.Remedy = "see `kvorum cluster losses list`, and restore the logs if a copy exists; otherwise run `kvorum cluster losses accept`"
+		p.Remedy = "see `kvorum cluster losses list`, and restore the logs if a copy exists; otherwise run `kvorum cluster losses accept --all`"
 	}
 	return p
 }

@@ -350,7 +350,7 @@ func (d *Dirs) openLog(e *logEntry) (*storage.Log, error) {
 		// Only a different topic ID proves that the records belong to an earlier topic. If an empty log replaced them, this broker could become leader and
 		// the followers would truncate their copies.
 		return nil, fmt.Errorf("%w: cannot determine which topic the records belong to; the broker fetches the partition again if another replica "+
-			"is the leader; otherwise write the topic ID to the file", err)
+			"is the leader; otherwise write the lines \"version: 0\" and \"topic_id: ID\" to the file, with the TopicId from `kafka-topics --describe`", err)
 	}
 	if !ok {
 		d.o.Logger.Warn("log has no topic ID and becomes a stray unless it is assigned one", "path", path, "error", err)

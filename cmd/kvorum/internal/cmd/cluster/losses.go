@@ -114,7 +114,7 @@ func (f *lossChange) run(ctx context.Context, cmd *cobra.Command, c *admin.Clust
 		switch {
 		case len(lossesOf(selected, []string{topic})) > 0:
 		case !f.unaccepted && len(lossesOf(all, []string{topic})) > 0:
-			return fmt.Errorf("the loss of topic %s keeps its partition offline, no changes made: run `kvorum cluster losses accept` first", topic)
+			return fmt.Errorf("the loss of topic %s keeps its partition offline, no changes made: run `kvorum cluster losses accept %[1]s` first", topic)
 		default:
 			return errors.Join(fmt.Errorf("topic %s has no loss that can be %s, no changes made: see `kvorum cluster losses list`", topic, f.done), incomplete)
 		}
