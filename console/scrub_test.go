@@ -31,7 +31,7 @@ func TestBrokerPageShowsCorruption(t *testing.T) {
 	w.check(err)
 	w.check(s.Wait(t.Context(), func() {}))
 	page := w.page("/brokers/1")
-	for _, want := range []string{"Oldest unscrubbed data", "Repairs since start", "orders-0", "no intact copy exists"} {
+	for _, want := range []string{"Oldest unscrubbed data", "Repairs since start", "orders-0", "no intact copy of offsets 0-"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("the page lacks %q", want)
 		}

@@ -99,10 +99,10 @@ func mostBallast(n *site.Node, d site.Disk) int64 {
 // beyondReclamation matches what health reports about a copy that a broker cannot make in steps, and for which it may remove nothing.
 var beyondReclamation = regexp.MustCompile(`free disk space in|may have records that the other replicas lack|disk space for a second copy|partitions cancel`)
 
-// makeRoom enlarges the disks of a node if its live data has outgrown them, or if health asks for space that the node cannot reclaim. The caller must hold
-// DiskAccess.
+// makeRoom enlarges the disks of a node if its live data has outgrown them, or if health asks for space that the node cannot reclaim. The balancer
+// needs that on any broker, because it fills no disk beyond 90%. The caller must hold DiskAccess.
 func makeRoom(n *site.Node, h site.Health) {
-	asked := slices.ContainsFunc(h.All(), func(f health.Finding) bool {
+	asked := h.Mentions("no suitable broker has enough disk space") || slices.ContainsFunc(h.All(), func(f health.Finding) bool {
 		return slices.Contains(f.ReportedBy, n.ID) && beyondReclamation.MatchString(f.Remedy)
 	})
 	for _, d := range n.Disks {

@@ -102,7 +102,7 @@ func (w *World) registerControllers() {
 
 // inject starts a fault or an operator's action that requires the balancer, and returns the function that ends it, or nil.
 func (g *balancing) inject(b *Broker, f fault.Fault) (end func()) {
-	w, name := g.w, g.w.Partitions()[f.B%len(g.w.Partitions())]
+	name := g.w.Partitions()[f.B%len(g.w.Partitions())]
 	switch f.Kind {
 	case fault.JoinBroker:
 		b.join()
