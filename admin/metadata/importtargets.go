@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"kvorum/admin/internal/localdir"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 	"kvorum/metadatalog/nodedir"
 )
@@ -66,10 +67,13 @@ func clearBuilding(building, target string) error {
 	return os.RemoveAll(building)
 }
 
-// setAside durably moves the old metadata log into the new log's directory.
+// setAside durably moves the old metadata log into the new log's directory. It deletes the old reserve file, which nothing would ever release.
 func setAside(target, building string) error {
 	if !isDir(target) {
 		return nil
+	}
+	if err := os.RemoveAll(filepath.Join(target, diskspace.ReserveFile)); err != nil {
+		return err
 	}
 	if err := os.Rename(target, filepath.Join(building, replacedDir)); err != nil {
 		return err

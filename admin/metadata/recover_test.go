@@ -9,6 +9,7 @@ import (
 
 	"kvorum/admin/internal/conn"
 	"kvorum/broker/quorumrecovery"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/nodedir"
 	"kvorum/metadatalog/record"
@@ -173,6 +174,7 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 	}
 	i.Sources = plan.Written
 	target := filepath.Join(dir, nodedir.MetadataDir)
+	write(t, filepath.Join(target, diskspace.ReserveFile), []byte("reserved"))
 	for _, interrupted := range []bool{false, true} {
 		if interrupted { // after the old log was set aside
 			if err := os.Rename(target, target+".import"); err != nil {
@@ -188,6 +190,9 @@ func TestRecoveryOfASurvivor(t *testing.T) {
 		}
 		if !isDir(filepath.Join(target, replacedDir, nodedir.StoreDir)) {
 			t.Error("the old log was not preserved")
+		}
+		if _, err := os.Stat(filepath.Join(target, replacedDir, diskspace.ReserveFile)); err == nil {
+			t.Error("the old log still reserves disk space")
 		}
 	}
 	now, err := os.Stat(filepath.Join(dir, nodedir.MetaFile))
