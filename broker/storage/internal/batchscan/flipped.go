@@ -22,15 +22,13 @@ func (w *Walker) HasFlippedByte(end int64) bool {
 		return false
 	}
 	const offsetSize = 8
-	zeroTail := 0 // Most batches end with a zero, which may be alone in its sector.
-	for from, to := 0, int(sectorSize-w.Position%sectorSize); from < len(data); from, to = to, to+sectorSize {
+	zeroTail := len(data) - len(bytes.TrimRight(data, "\x00")) // A write that has ended early leaves zeros too.
+	for from, to := 0, int(sectorSize-w.Position%sectorSize); to <= len(data); from, to = to, to+sectorSize {
 		if to <= offsetSize && batch.View(data).BaseOffset() == w.Offset { // A base offset starts with zeros.
 			continue
 		}
-		if len(bytes.TrimLeft(data[from:min(to, len(data))], "\x00")) == 0 {
-			if zeroTail = len(data) - from; to <= len(data) {
-				return false
-			}
+		if len(bytes.TrimLeft(data[from:to], "\x00")) == 0 {
+			return false
 		}
 	}
 	// A CRC is linear, so running the difference backward leaves only the wrong bits when it reaches their byte. The stored CRC counts as the last 4 bytes.
