@@ -81,7 +81,9 @@ func (g *balancing) repairLostBroker() {
 // retireDecommissioned stops the broker that the balancer has unregistered. The process first runs on for a while, as it does until an operator stops it.
 func (g *balancing) retireDecommissioned() {
 	w, b := g.w, g.leaving
-	if b == nil || b.outOfService || !g.audit.Decommissioning(b.ID) || w.Latest().Broker(b.ID) != nil || w.stop != nil || g.rnd.IntN(8) > 0 {
+	// A full stop that has lost a broker waits until all others serve, so it must not hold up the retirement once it has started them.
+	stopping := w.stop != nil && (!w.stop.down || w.HasScheduled())
+	if b == nil || b.outOfService || !g.audit.Decommissioning(b.ID) || w.Latest().Broker(b.ID) != nil || stopping || g.rnd.IntN(8) > 0 {
 		return
 	}
 	w.Tracef("the decommissioned broker %d is switched off", b.ID)
