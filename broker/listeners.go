@@ -46,8 +46,8 @@ func (b *Broker) bind(ctx context.Context) error {
 			Handlers: b.handlers.Bind(kind), Features: b.apiVersionsInfo,
 			Slots: b.slots, Privileged: kind&protocol.InterBroker != 0 && len(b.cfg.Node.Broker.Listeners) > 1,
 			IdleTimeout: max(0, connections.MaxIdle), MaxRequestBytes: b.cfg.Node.MaxRequestBytes, Budget: b.cfg.Budget, Quotas: b.quotas,
-			MaxLoginBytes: l.SASL.Message(),
-			Intercept:     b.cfg.Intercept, Events: b.events(), SlowRequest: b.cfg.Node.SlowRequest, Audit: audit, Log: b.logger,
+			MaxLoginBytes: l.SASL.Message(), PasswordGrace: l.SASL.Grace(), IsNode: b.isNode,
+			Intercept: b.cfg.Intercept, Events: b.events(), SlowRequest: b.cfg.Node.SlowRequest, Audit: audit, Log: b.logger,
 		})
 		if err != nil {
 			return fmt.Errorf("listen on %s for %s: %w", l.Bind, l.Name, err)

@@ -31,6 +31,7 @@ func (b *Broker) reloadListenerSecurity(layers *config.Layers) error {
 		for _, l := range b.logins {
 			l.SetPasswords(settings.Passwords[l.Listener()])
 		}
+		b.reviewSessions()
 	}
 	if err != nil {
 		return err

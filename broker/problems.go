@@ -20,7 +20,7 @@ func (b *Broker) Problems() []problem.Problem {
 	all = slices.Concat(all, b.configProblems(), b.tieringProblems(), b.dirs.TieringProblems(), b.telemetry.Problems())
 	all = slices.Concat(all, retentionHoldProblems(b.visible.Load()), b.scrubber.Problems(), losses.Problems(b.Ledger().Kept()))
 	all = slices.Concat(all, b.dirs.Retention.Problems(), b.replicas.IncompleteProblems(), b.strays.Problems(), b.replicas.Repairs().Problems())
-	all = slices.Concat(all, losses.BrokerProblems(b.visible.Load()), b.replicas.ReassignmentProblems(), b.shares.Problems())
+	all = slices.Concat(all, losses.BrokerProblems(b.visible.Load()), b.replicas.ReassignmentProblems(), b.shares.Problems(), b.plainPasswordProblems())
 	for _, topic := range slices.Sorted(maps.Keys(b.stateLogs)) {
 		all = append(all, b.stateLogs[topic].Problems()...)
 	}

@@ -66,6 +66,9 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 	p.quotas(c, im)
 	b.telemetry.Publish(c, im)
 	b.visible.Publish(im)
+	if changesCredentials(c) {
+		b.reviewSessions()
+	}
 	if lifecycle.RegistrationOutdated(c, b.registration) {
 		b.registrar.Notify(core.RegistrationOutdated{})
 	}

@@ -54,7 +54,8 @@ const authorizing = one + "authorizer.class.name=" + StandardAuthorizer + "\ndel
 var (
 	scramNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=SCRAM-SHA-256\n"
 	oauthNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) + "sasl.enabled.mechanisms=OAUTHBEARER\n" +
-		"sasl.oauthbearer.jwks.endpoint.url=https://provider/keys\n"
+		"sasl.oauthbearer.jwks.endpoint.url=https://provider/keys\nsasl.oauthbearer.allow.unverified.issuer=true\n" +
+		"sasl.oauthbearer.allow.unverified.audience=true\n"
 	kerberosNode = strings.Replace(encryptedListener, "SSL:SSL", "SSL:SASL_PLAINTEXT", 1) +
 		`listener.name.ssl.gssapi.sasl.jaas.config=Krb5LoginModule required keyTab="/k" principal="kafka/h@R";` + "\n"
 )
@@ -146,10 +147,12 @@ var special = map[string]struct{ base, value string }{
 	"sasl.enabled.mechanisms":                             {scramNode, "SCRAM-SHA-512"},
 	"connection.failed.authentication.delay.ms":           {scramNode, "7"},
 	"sasl.server.max.receive.size":                        {scramNode, "7000"},
+	"kvorum.sasl.password.change.grace.ms":                {scramNode, "7000"},
 	"connections.max.reauth.ms":                           {scramNode, "7000"},
 	"sasl.oauthbearer.clock.skew.seconds":                 {oauthNode, "7"},
 	"sasl.oauthbearer.expected.audience":                  {oauthNode, "a"},
-	"sasl.oauthbearer.allow.unverified.audience":          {oauthNode, "true"},
+	"sasl.oauthbearer.allow.unverified.audience":          {oauthNode, "false"},
+	"sasl.oauthbearer.allow.unverified.issuer":            {oauthNode, "false"},
 	"sasl.oauthbearer.expected.issuer":                    {oauthNode, "a"},
 	"sasl.oauthbearer.jwks.endpoint.url":                  {oauthNode, "file:///keys"},
 	"sasl.oauthbearer.jwks.endpoint.refresh.ms":           {oauthNode, "7"},

@@ -59,6 +59,8 @@ var kvorumKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.serve.without.quorum.logins.max.ms", Type: Long, Default: is("-1"), Valid: atLeast(-1), Effect: OnBroker,
 		Doc: "How long a broker that cannot reach a controller keeps authenticating SCRAM users and delegation tokens, whose credentials may have been revoked " +
 			"since. Super users can always authenticate, and the other brokers must be super users. -1 means no limit."},
+	{Name: "kvorum.sasl.password.change.grace.ms", Type: Long, Default: is("900000"), Valid: atLeast(0), Effect: OnController,
+		Doc: "How long SCRAM and PLAIN sessions continue after their password was changed. Sessions between nodes continue without a limit."},
 	{Name: "kvorum.scrub.interval.ms", Type: Long, Default: is("604800000"), Valid: between(0, 31536000000), Scopes: clusterWide, Effect: OnBroker,
 		Doc: "How often the scrubber reads each replica from the device and compares it with the other in-sync replicas. The default is one week. With 0, " +
 			"the broker scrubs only at the request of `kvorum cluster scrub` or of another broker."},

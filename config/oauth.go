@@ -16,11 +16,10 @@ type OAuth struct {
 	Refresh, Backoff, MaxBackoff time.Duration
 	// TLS holds the ssl.* properties for fetching an https: URL.
 	TLS map[string]string
-	// Issuer is the required iss claim, or empty to skip the check. Audience lists the accepted aud claims. If it is empty, only tokens without an
-	// audience are accepted, unless AnyAudience is true.
-	Issuer      string
-	Audience    []string
-	AnyAudience bool
+	// Issuer is the required iss claim, and Audience lists the accepted aud claims. Each is empty only if the operator has waived its check, or if
+	// unsigned tokens are accepted.
+	Issuer   string
+	Audience []string
 	// ClockSkew is the allowed difference between the provider's clock and this node's clock.
 	ClockSkew time.Duration
 	// Subject and Scope are the names of the claims that hold the user name and the scope.
@@ -40,7 +39,7 @@ func (p *nodeParser) oauth(listener string) *OAuth {
 		Keys: value("jwks.endpoint.url").Text, Refresh: milliseconds(value("jwks.endpoint.refresh.ms").Int),
 		Backoff:    milliseconds(value("jwks.endpoint.retry.backoff.ms").Int),
 		MaxBackoff: milliseconds(value("jwks.endpoint.retry.backoff.max.ms").Int),
-		Issuer:     value("expected.issuer").Text, Audience: value("expected.audience").List, AnyAudience: value("allow.unverified.audience").Bool,
+		Issuer:     value("expected.issuer").Text, Audience: value("expected.audience").List,
 		ClockSkew: time.Duration(max(0, value("clock.skew.seconds").Int)) * time.Second,
 		Subject:   value("sub.claim.name").Text, Scope: value("scope.claim.name").Text,
 		TLS: map[string]string{},
@@ -53,6 +52,15 @@ func (p *nodeParser) oauth(listener string) *OAuth {
 		}
 	}
 	p.checkJWKS(listener, o)
+	for _, claim := range []struct {
+		name string
+		set  bool
+	}{{"issuer", strings.TrimSpace(o.Issuer) != ""}, {"audience", len(o.Audience) > 0}} {
+		if expected := oauthPrefix + "expected." + claim.name; o.Keys != "" && !claim.set && !value("allow.unverified."+claim.name).Bool {
+			p.fail(expected, "listener %s: OAUTHBEARER would accept tokens that the provider has signed for any %s; set %s, or waive the check with "+
+				"%sallow.unverified.%[2]s=true", listener, claim.name, expected, oauthPrefix)
+		}
+	}
 	return o
 }
 

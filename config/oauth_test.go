@@ -34,7 +34,10 @@ func TestListenerOAuth(t *testing.T) {
 		t.Errorf("unsigned tokens: %+v, %v", unsecured, err)
 	}
 	for lines, want := range map[string]string{
-		on:                "OAUTHBEARER needs the provider's signing keys; set sasl.oauthbearer.jwks.endpoint.url to",
+		on: "OAUTHBEARER needs the provider's signing keys; set sasl.oauthbearer.jwks.endpoint.url to",
+		on + keys + "file:///k\nsasl.oauthbearer.expected.audience=a": "any issuer; set sasl.oauthbearer.expected.issuer, or waive the check",
+		on + keys + "file:///k\nsasl.oauthbearer.expected.issuer=i":   "with sasl.oauthbearer.allow.unverified.audience=true",
+
 		on + keys + "ftp": "must be an https:, http: or file: URL",
 		on + keys + "file:///k\nkvorum.sasl.oauthbearer.unsecured=true":                                       "lets any client claim any identity",
 		on + keys + "file:///k\nsasl.oauthbearer.jwks.endpoint.refresh.ms=0":                                  "refresh.ms must be greater than 0",

@@ -18,6 +18,8 @@ type SASL struct {
 	FailureDelay time.Duration
 	// Sessions holds the session lifetime by mechanism. If a mechanism has no entry, its sessions last as long as the connection.
 	Sessions map[string]time.Duration
+	// PasswordGrace is how long a session continues after its password was changed.
+	PasswordGrace time.Duration
 	// TokenSecret is the key that verifies delegation tokens. If it is empty, all tokens are rejected. It must not be logged.
 	TokenSecret string
 	// OAuth is nil unless OAUTHBEARER is enabled, and Kerberos is nil unless GSSAPI is enabled.
@@ -33,6 +35,14 @@ func (s *SASL) Message() int64 {
 		return 0
 	}
 	return s.MaxMessage
+}
+
+// Grace returns PasswordGrace, or 0 if s is nil.
+func (s *SASL) Grace() time.Duration {
+	if s == nil {
+		return 0
+	}
+	return s.PasswordGrace
 }
 
 // The supported SASL mechanisms. In lower case, each name is also the prefix of the mechanism's own configs.
@@ -100,6 +110,7 @@ func (p *nodeParser) sasl(l *Listener) *SASL {
 	s := &SASL{
 		Mechanisms: enabled.List, FailureDelay: p.millis("connection.failed.authentication.delay.ms"), Sessions: map[string]time.Duration{},
 		TokenSecret: p.value("delegation.token.secret.key").Text, MaxMessage: p.maxMessage(l.Name),
+		PasswordGrace: p.millis("kvorum.sasl.password.change.grace.ms"),
 	}
 	if len(s.Mechanisms) == 0 {
 		p.fail(by, "listener %s: sasl.enabled.mechanisms is empty, so no client could authenticate", l.Name)

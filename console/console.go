@@ -270,7 +270,7 @@ func (c *Console) connect(r *http.Request, deadline time.Time, do func(*web.Requ
 		AllowChanges: c.options.AllowChanges, FormToken: sess.formToken()}
 	var err error
 	if v.Cluster, err = admin.Connect(ctx, v.Access); err != nil {
-		sess.connectFailed(err)
+		c.connectFailed(sess, err)
 		return v, err
 	}
 	defer v.Cluster.Close()

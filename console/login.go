@@ -97,9 +97,7 @@ func (c *Console) verifyAccess(r *http.Request, sess *session) error {
 	err := c.loginSlots.Do(ctx, httplimit.OwnerOf("", r.RemoteAddr), func() error {
 		return c.withCurrentBrokers(sess.access).Authenticate(ctx, c.loginClientID(r))
 	})
-	if err != nil {
-		sess.connectFailed(err)
-	}
+	c.connectFailed(sess, err)
 	return err
 }
 

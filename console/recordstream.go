@@ -95,10 +95,9 @@ func (c *Console) runStream(ctx context.Context, s *recordStream, limit int, do 
 	if s.cluster, err = admin.Connect(ctx, c.withCurrentBrokers(sess.access)); err == nil {
 		defer s.cluster.Close()
 		err = do(ctx, s)
-	} else {
-		sess.connectFailed(err)
 	}
 	if err != nil {
+		c.connectFailed(sess, err)
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return nil

@@ -59,10 +59,15 @@ func (s *session) principal() string {
 	return ""
 }
 
-// connectFailed tells the credential if err means that the cluster has rejected it.
-func (s *session) connectFailed(err error) {
-	if s.credential != nil && errors.Is(err, kerr.SaslAuthenticationFailed) {
+// connectFailed acts on an error that means that the cluster has rejected the session's credentials. A token may be renewed, but a rejected password
+// ends the session, so that a later user with the same name and password does not revive it.
+func (c *Console) connectFailed(s *session, err error) {
+	switch {
+	case !errors.Is(err, kerr.SaslAuthenticationFailed):
+	case s.credential != nil:
 		s.credential.rejected(time.Now())
+	default:
+		c.sessions.end(s)
 	}
 }
 

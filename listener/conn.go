@@ -50,6 +50,10 @@ type conn struct {
 	out       []byte                 // reusable encoding buffer, owned by the goroutine that writes
 	before    prevRequest            // owned by the goroutine that holds the turn
 
+	grant          atomic.Pointer[grant] // nil unless the session's credential can be revoked
+	sessionEnded   atomic.Bool           // set by Review; re-authentication does not clear it
+	sessionEndedAt time.Time             // guarded by Listener.mu
+
 	// limited is true if the client has a quota. No frame is read ahead then, because a frame that waits while the connection is muted would hold budget
 	// that other connections need.
 	limited atomic.Bool

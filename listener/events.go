@@ -33,7 +33,7 @@ const (
 	TooMany                         // evicted to free capacity for other connections (Config.Slots)
 	TooManyFromIP                   // per-IP connection limit reached (Slots.SetPerIP)
 	TooFast                         // per-IP connection rate quota exceeded
-	SessionOver                     // the session expired without re-authentication
+	SessionOver                     // the session expired without re-authentication, or its credential is no longer valid
 	Redirected                      // the client was sent to another node (ErrRedirected, Listener.Abort)
 )
 

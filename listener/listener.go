@@ -34,6 +34,10 @@ type Config struct {
 	// Authenticate returns the Authenticator for a new connection. If it is nil, the listener does not use SASL, and the principal comes from TLS or is
 	// User:ANONYMOUS.
 	Authenticate func() Authenticator
+	// PasswordGrace is how long a session continues after its password was replaced.
+	PasswordGrace time.Duration
+	// IsNode reports whether a connection comes from another node of the cluster. It must not block or call the listener. If it is nil, none does.
+	IsNode func(Peer) bool
 	// TLS is nil if the listener does not use TLS.
 	TLS TLS
 	// Listen binds the address. If it is nil, TCP is used.
@@ -134,6 +138,9 @@ func (c *Config) withDefaults() {
 	if c.Slots == nil {
 		c.Slots = NewSlots()
 	}
+	if c.IsNode == nil {
+		c.IsNode = func(Peer) bool { return false }
+	}
 	if c.Features == nil {
 		c.Features = func() protocol.Features { return protocol.Features{Epoch: -1} }
 	}
@@ -165,7 +172,7 @@ type Listener struct {
 	sock net.Listener
 
 	draining chan struct{}  // closed when the listener stops accepting requests
-	running  sync.WaitGroup // the accept loop and every connection
+	running  sync.WaitGroup // the accept loop, the review of sessions and every connection
 	logDedup logDedup       // for closed connection lines
 
 	mu              sync.Mutex
@@ -237,6 +244,9 @@ func (l *Listener) Serve(ctx context.Context) {
 	ctx, l.cancel = context.WithCancel(ctx)
 	l.running.Add(1)
 	go l.accept(ctx)
+	if l.cfg.Authenticate != nil {
+		l.running.Go(l.reviewPeriodically)
+	}
 }
 
 // Close stops accepting connections, waits for in-flight requests to finish and their responses to be written, and closes every connection. If ctx is

@@ -23,6 +23,8 @@ type Login struct {
 	Principal protocol.Principal
 	// Expires is when the session expires unless the client re-authenticates. Zero means never.
 	Expires time.Time
+	// Standing returns the current state of the credential, and must not block. It is nil if the node cannot learn of a revocation, as with Kerberos.
+	Standing func(now time.Time) Standing
 	// Refused is set, without the other fields, if the response reports a failure that the client must acknowledge, as in OAUTHBEARER. The client then
 	// receives the error and the connection is closed.
 	Refused error
@@ -53,6 +55,8 @@ var errSessionExpired = errcode.New(errcode.SASLAuthenticationFailed, "SASL sess
 func (c *conn) admit(key protocol.Key, received, now time.Time) (login bool, err error) {
 	s := &c.session
 	switch {
+	case c.sessionEnded.Load():
+		return false, errSessionExpired
 	case !s.open && !s.again.IsZero() && now.Sub(s.again) > c.l.cfg.AuthTimeout:
 		return false, errSessionExpired
 	case !s.open && !isLogin(key) && key != protocol.KeyAPIVersions:
@@ -89,6 +93,9 @@ func (c *conn) authenticate(ctx context.Context, r *Request) (Response, error) {
 		c.setPrincipal(&login.Principal)
 		c.session.open, c.session.ends = true, login.Expires
 		c.bare.Store(false)
+		if login.Standing != nil {
+			c.grant.Store(&grant{standing: login.Standing})
+		}
 	case r.Key == protocol.KeySASLHandshake && r.Version == 0:
 		c.bare.Store(true)
 	}

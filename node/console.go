@@ -63,14 +63,19 @@ func (p *consolePort) clientPrincipal(r *http.Request) (string, error) {
 
 // follow selects the role that supplies the metadata. A role that the node lacks is nil, and both are nil while the node is not serving.
 func (p *consolePort) follow(c *controllerRole, b *brokerRole) {
-	var metadata func() *image.Image
+	metadata := metadataOf(c, b)
+	p.metadata.Store(&metadata)
+}
+
+// metadataOf returns the function that returns a node's current metadata, or nil if both roles are nil.
+func metadataOf(c *controllerRole, b *brokerRole) func() *image.Image {
 	switch {
 	case b != nil:
-		metadata = b.Image
+		return b.Image
 	case c != nil:
-		metadata = func() *image.Image { return c.ctl.State().Image }
+		return func() *image.Image { return c.ctl.State().Image }
 	}
-	p.metadata.Store(&metadata)
+	return nil
 }
 
 // ServeHTTP implements http.Handler.

@@ -326,6 +326,6 @@ func (c *controllerRole) listen(ctx context.Context, l *config.Listener, handler
 		Handlers: handlers, Features: c.ctl.Features, Budget: c.budget, Slots: c.slots, Quotas: c.quotas,
 		MaxConnections: min(limits.Max, maximum), MaxConnectionRate: limits.Rate, IdleTimeout: max(0, c.cfg.Connections.MaxIdle),
 		MaxRequestBytes: c.cfg.MaxRequestBytes, MaxLoginBytes: l.SASL.Message(), SlowRequest: c.cfg.SlowRequest,
-		Events: c.events(), Audit: c.audit, Log: c.options.Logger,
+		PasswordGrace: l.SASL.Grace(), IsNode: c.isNode, Events: c.events(), Audit: c.audit, Log: c.options.Logger,
 	})
 }

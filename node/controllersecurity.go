@@ -3,10 +3,15 @@ package node
 import (
 	"maps"
 	"slices"
+	"strconv"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"kvorum/internal/kafka"
 	"kvorum/listener"
 	"kvorum/listener/secure"
 	"kvorum/metadatalog/image"
+	"kvorum/security"
 )
 
 // openCertificates loads the keys and certificates of the controller's TLS listeners, and sets up authentication for its SASL listeners.
@@ -49,4 +54,15 @@ func (c *controllerRole) authenticate(name string) func() listener.Authenticator
 		return logins.New
 	}
 	return nil
+}
+
+// isNode reports whether a connection to a SASL listener comes from another node. A broker's client ID for a controller is its node ID.
+func (c *controllerRole) isNode(p listener.Peer) bool {
+	if _, err := strconv.ParseUint(p.ClientID, 10, 31); err != nil && !p.ClaimsToBeNode() {
+		return false
+	}
+	return c.authorizer == nil || c.authorizer.Allowed(c.ctl.State().Image, security.Action{
+		Principal: p.Principal.String(), Host: kafka.HostText(p.Addr.Addr()), Secured: true,
+		Operation: int8(kmsg.ACLOperationClusterAction), ResourceType: int8(kmsg.ACLResourceTypeCluster), Resource: kafka.ClusterResource,
+	})
 }

@@ -88,6 +88,7 @@ var logMessages = map[problem.Kind]string{
 	problem.RaftCertificateUntrusted:  "Raft certificate is not trusted",
 	problem.KeytabUnusable:            "Kerberos keytab is unusable",
 	problem.ConfigProviderUnavailable: "config provider is unavailable",
+	problem.NodePasswordOutdated:      "the password of this node is outdated",
 	problem.DefaultLogDir:             "log.dirs is not set",
 	problem.DNSFailing:                "DNS lookups fail",
 	problem.KDCUnreachable:            "Kerberos KDC is unreachable",

@@ -167,6 +167,7 @@ func (n *running) run(ctx context.Context, end context.CancelCauseFunc) (err err
 		}
 	}
 	defer n.watchMetadata(ctx, c, end)()
+	defer n.monitorOwnPasswords(c, b)()
 	return n.runRoles(ctx, c, b)
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -37,7 +38,7 @@ type Behind struct {
 // for example, still authenticate a deleted user. Brokers that are not running are not returned.
 //
 // Only kvorum brokers report their progress, and the caller needs permission to read broker configs to recognize them. If no broker is recognized,
-// AwaitApplied returns nil without waiting.
+// AwaitApplied does not wait, and returns only the brokers that are fenced.
 func AwaitApplied(ctx context.Context, cl connection.Cluster) ([]Behind, error) {
 	c := conn.Of(cl)
 	brokers, err := Registered(ctx, c)
@@ -52,11 +53,11 @@ func AwaitApplied(ctx context.Context, cl connection.Cluster) ([]Behind, error) 
 		}
 	}()
 	if !slices.ContainsFunc(followers, func(f *follower) bool { return f.reportsOffset }) {
-		return nil, nil
+		return cutOff(brokers, followers), nil
 	}
 	end, err := metadataEnd(ctx, c)
 	if err != nil {
-		return nil, err
+		return cutOff(brokers, followers), err
 	}
 	within, cancel := context.WithTimeout(ctx, appliedTimeout)
 	defer cancel()
@@ -68,6 +69,25 @@ func AwaitApplied(ctx context.Context, cl connection.Cluster) ([]Behind, error) 
 		}
 	}
 	return behind, nil
+}
+
+// cutOff returns the fenced brokers that may be running.
+func cutOff(brokers []BrokerInfo, followers []*follower) (behind []Behind) {
+	for i, b := range brokers {
+		if b.State == BrokerFenced && !errors.Is(followers[i].err, syscall.ECONNREFUSED) {
+			behind = append(behind, Behind{b.ID, "it is fenced"})
+		}
+	}
+	return behind
+}
+
+// DescribeBehind states that a change may not be in effect on some brokers.
+func DescribeBehind(behind []Behind) string {
+	names := make([]string, len(behind))
+	for i, b := range behind {
+		names[i] = fmt.Sprintf("broker %d (%s)", b.Broker, b.Why)
+	}
+	return "the change is committed, but may not be in effect yet on " + strings.Join(names, ", ")
 }
 
 // metadataEnd returns the high watermark of the metadata log.

@@ -25,6 +25,8 @@ type Plan struct {
 	Guardrails []GuardrailChange `json:"guardrails,omitempty"`
 	// Kept is the number of additional changes that pruning would make to owned but undeclared resources.
 	Kept int `json:"kept,omitempty"`
+	// Uncompared lists the existing users whose declared passwords were not available, and may therefore differ.
+	Uncompared []string `json:"uncompared_passwords,omitempty"`
 	// Spared is the calling user, if the files own that user but do not declare it. The user is not pruned, and neither are its ACLs and quotas.
 	Spared string `json:"spared,omitempty"`
 }

@@ -12,6 +12,8 @@ type UserChange struct {
 	// Mechanisms are the SCRAM mechanisms to set a password for. Iterations is 0 for Kafka's default.
 	Mechanisms []string `json:"mechanisms,omitempty"`
 	Iterations int      `json:"iterations,omitempty"`
+	// Compared is the result of comparing the password of an existing user, or empty if the password was not available.
+	Compared PasswordState `json:"password,omitempty"`
 	// Password is a reference to the password (see User.Password).
 	Password string `json:"-"`
 	At       Place  `json:"-"`
@@ -21,7 +23,7 @@ func (c *comparison) users() {
 	named := map[string]bool{}
 	for _, u := range c.want.Users {
 		named[u.Name] = true
-		if change, ok := compareUser(u, c.have.Users[u.Name]); ok {
+		if change, ok := compareUser(u, c.have.Users[u.Name], c.have.ComparedPasswords[u.Name]); ok {
 			c.plan.Users = append(c.plan.Users, change)
 		}
 	}
@@ -32,10 +34,9 @@ func (c *comparison) users() {
 	}
 }
 
-// compareUser compares only mechanisms and iteration counts, because that is all a cluster reports about credentials. It cannot detect a changed
-// password.
-func compareUser(want User, have []Credential) (UserChange, bool) {
-	c := UserChange{Action: Change, Name: want.Name, Iterations: want.Iterations, Password: want.Password, At: want.At}
+// compareUser compares the mechanisms and iteration counts of a user, and takes the result for its password from the caller.
+func compareUser(want User, have []Credential, password PasswordState) (UserChange, bool) {
+	c := UserChange{Action: Change, Name: want.Name, Iterations: want.Iterations, Compared: password, Password: want.Password, At: want.At}
 	switch {
 	case want.Delete:
 		return UserChange{Action: Delete, Name: want.Name, At: want.At}, len(have) > 0
@@ -43,6 +44,17 @@ func compareUser(want User, have []Credential) (UserChange, bool) {
 		c.Action, c.Mechanisms = Create, want.Mechanisms
 		if len(c.Mechanisms) == 0 {
 			c.Mechanisms = Mechanisms
+		}
+		return c, true
+	case password == PasswordDiffers || password == PasswordUnknown:
+		c.Mechanisms = slices.Clone(want.Mechanisms)
+		for _, h := range have { // The previous password must not remain valid for an undeclared mechanism.
+			if !slices.Contains(c.Mechanisms, h.Mechanism) {
+				c.Mechanisms = append(c.Mechanisms, h.Mechanism)
+			}
+			if want.Iterations == 0 {
+				c.Iterations = max(c.Iterations, h.Iterations)
+			}
 		}
 		return c, true
 	}

@@ -8,7 +8,9 @@ type State struct {
 	// TopicDefaults are the values of RetentionConfigs for a topic that does not override them. A missing key is unknown.
 	TopicDefaults map[string]string
 	Users         map[string][]Credential
-	ACLs          []ACL
+	// ComparedPasswords holds the result for each existing user whose declared password is available.
+	ComparedPasswords map[string]PasswordState
+	ACLs              []ACL
 	// NoAuthorizer is set if the cluster has no authorizer, and therefore no ACLs.
 	NoAuthorizer bool
 	Quotas       map[QuotaEntity]map[string]float64
@@ -33,6 +35,17 @@ type TopicState struct {
 }
 
 func (t TopicState) prunable() bool { return !t.Internal && !t.Mirrored }
+
+// PasswordState is the result of comparing a declared password with the cluster.
+type PasswordState string
+
+// The results of a comparison.
+const (
+	PasswordSame    PasswordState = "same"
+	PasswordDiffers PasswordState = "differs"
+	// PasswordUnknown means that the comparison was impossible. The plan sets the password, because it may differ.
+	PasswordUnknown PasswordState = "unknown"
+)
 
 // Credential describes a SCRAM credential of a user.
 type Credential struct {

@@ -16,7 +16,7 @@ type User struct {
 	Mechanisms []string
 	// Iterations is 0 if unspecified.
 	Iterations int
-	// Password is env:NAME or file:PATH, where PATH is relative to the declaring file. It is resolved only when a password must be set.
+	// Password is env:NAME or file:PATH, where PATH is relative to the declaring file. Only a new credential requires it to be available.
 	Password string
 	Delete   bool
 	At       Place

@@ -20,7 +20,7 @@ type Applier struct {
 	Cluster connection.Cluster
 	Plan    *declared.Plan
 	// Password returns the password for a user that the plan creates or changes.
-	Password func(declared.UserChange) (string, error)
+	Password Passwords
 	// Done is called with the outcome of each change.
 	Done func(action declared.Action, name string, err error)
 

@@ -23,8 +23,13 @@ import (
 )
 
 // Plan plans the changes that bring the cluster to the declared state. It changes nothing. If prune is set, the plan also deletes resources that
-// the declaration owns but does not list.
+// the declaration owns but does not list. It compares no passwords.
 func Plan(ctx context.Context, cl connection.Cluster, want *declared.Desired, prune bool) (*declared.Plan, error) {
+	return PlanWithPasswords(ctx, cl, want, prune, func(declared.UserChange) (string, error) { return "", NoPassword(errors.ErrUnsupported) })
+}
+
+// PlanWithPasswords is like Plan, and also plans to change the passwords that differ or cannot be compared (see [security.HasPassword]).
+func PlanWithPasswords(ctx context.Context, cl connection.Cluster, want *declared.Desired, prune bool, passwords Passwords) (*declared.Plan, error) {
 	c := conn.Of(cl)
 	have, err := State(ctx, c, want.Needs())
 	if err != nil {
@@ -42,8 +47,10 @@ func Plan(ctx context.Context, cl connection.Cluster, want *declared.Desired, pr
 		return nil, err
 	}
 	have.Asker = c.Access.Security.Names(ctx)
+	uncompared := comparePasswords(ctx, c, want.Users, have, passwords)
 	plan, err := declared.Compare(want, have, prune)
 	if err == nil {
+		plan.Uncompared = uncompared
 		forecastDeletions(ctx, c, plan)
 	}
 	return plan, err

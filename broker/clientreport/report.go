@@ -8,7 +8,6 @@ import (
 	"iter"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"time"
 
@@ -28,10 +27,6 @@ type Source struct {
 	// MayDescribeTopic reports whether the requesting principal may see the metrics of a topic.
 	MayDescribeTopic func(topic string) bool
 }
-
-// nodeClientID matches the client IDs with which the nodes of kvorum and Apache Kafka connect to a broker.
-var nodeClientID = regexp.MustCompile(`^(broker-\d+-|raft-client-\d+$|kvorum-(controller|audit-\d+)$|__remote_log_metadata_client_|` +
-	`(AddPartitionsManager|Persister|NetworkPartitionMetadataClient)-client-\d+$)`)
 
 // Document returns the JSON document of the response to q, which is a clients.Response.
 func (s *Source) Document(q *clients.Query) ([]byte, error) {
@@ -77,7 +72,7 @@ func (s *Source) group(selects func(clients.Identity) bool, internal, details bo
 		if !selects(id) {
 			continue
 		}
-		isNode := nodeClientID.MatchString(id.ClientID) && principal != "" && s.MayBeNode(c.Peer)
+		isNode := c.ClaimsToBeNode() && principal != "" && s.MayBeNode(c.Peer)
 		if isNode && !internal {
 			hidden++
 			continue

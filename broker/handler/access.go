@@ -114,6 +114,15 @@ func (c *call) mayReplicate() bool {
 	return c.cfg.Authorizer.Allowed(c.image, q)
 }
 
+// MayBeNode reports whether a connection has the privileges of another node, as of an image.
+func (h *Handlers) MayBeNode(im *image.Image, p listener.Peer) bool {
+	peer := call{
+		image: im, cfg: &h.cfg, interBroker: p.Listener == h.cfg.Broker.InterBroker,
+		requester: h.requester(&listener.Request{Principal: p.Principal, Client: p.Addr, Listener: p.Listener}),
+	}
+	return peer.mayReplicate()
+}
+
 // noOperations is the value of an authorized operations field that the client did not request.
 const noOperations = math.MinInt32
 

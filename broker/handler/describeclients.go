@@ -18,13 +18,7 @@ func (h *Handlers) describeClients(_ context.Context, c *call, q clients.Query) 
 		Connections: func(yield func(*listener.Connection) bool) {
 			h.cfg.Connections(func(open *listener.Connection) bool { return open.Conn == c.Conn || yield(open) })
 		},
-		MayBeNode: func(p listener.Peer) bool {
-			peer := call{
-				image: c.image, cfg: c.cfg, interBroker: p.Listener == h.cfg.Broker.InterBroker,
-				requester: h.requester(&listener.Request{Principal: p.Principal, Client: p.Addr, Listener: p.Listener}),
-			}
-			return peer.mayReplicate()
-		},
+		MayBeNode:        func(p listener.Peer) bool { return h.MayBeNode(c.image, p) },
 		MayDescribeTopic: func(topic string) bool { return c.mayTopic(kmsg.ACLOperationDescribe, topic) },
 	}
 	encoded, err := source.Document(&q)

@@ -93,6 +93,7 @@ func startSecured(t *testing.T) *secured {
 		"listener.name.clients.ssl.client.auth": "required",
 		"sasl.enabled.mechanisms":               strings.Join(config.SASLMechanisms(), ","),
 		"sasl.oauthbearer.jwks.endpoint.url":    s.provider.Keys,
+		"sasl.oauthbearer.expected.issuer":      testoauth.Issuer,
 		"sasl.oauthbearer.expected.audience":    testoauth.Audience,
 
 		"listener.name.clients.plain.sasl.jaas.config":  `PlainLoginModule required user_app="` + password + `";`,

@@ -308,7 +308,7 @@ func addACLChanges(p *web.Plan, v *web.Request, created, deleted []security.ACL)
 				err = fmt.Errorf("the new ACLs were created, but the old ACL remains: %w", err)
 			}
 		}
-		return v.AwaitApplied(err)
+		return v.AwaitRevoked(err)
 	}
 	return nil
 }

@@ -137,10 +137,23 @@ func planCreateUser(v *web.Request) (*web.Plan, error) {
 		return nil, web.Redisplay(err, p.Title, newUserEditor(v, web.Inputs{Values: v.PostForm, Err: err}))
 	}
 	p.Steps = []web.Step{{What: "user " + name, After: new(strings.Join(mechanisms, ", "))}}
+	p.Warnings = aclWarnings(v, name, "The user inherits an ACL that already exists: ")
 	p.Do = func(ctx context.Context) error {
 		return v.AwaitApplied(security.SetPassword(ctx, v.Cluster, name, password, mechanisms, 0))
 	}
 	return p, nil
+}
+
+// aclWarnings returns a warning with the prefix for each ACL that names a user.
+func aclWarnings(v *web.Request, user, prefix string) (warnings []string) {
+	acls, err := security.UserACLs(v.Ctx, v.Cluster, user)
+	if err != nil {
+		return []string{"The ACLs of User:" + user + " are unknown: " + err.Error()}
+	}
+	for _, a := range acls {
+		warnings = append(warnings, prefix+a.String())
+	}
+	return warnings
 }
 
 // credentialsPlan starts a plan that invalidates the credentials of the user in the path.
@@ -167,14 +180,10 @@ func planChangePassword(v *web.Request) (*web.Plan, error) {
 	for _, c := range u.Credentials {
 		p.Steps = append(p.Steps, web.Step{What: c.Mechanism + " password of user " + u.Name, Before: new("(hidden)"), After: new("(new value, hidden)")})
 	}
-	p.Note = "Clients with the old password can no longer authenticate. Their open connections remain until they reauthenticate."
+	p.Note = "Clients with the old password can no longer authenticate. kvorum ends their sessions after a grace period of 15 minutes by default."
 	p.Do = func(ctx context.Context) error {
-		for _, c := range u.Credentials { // Each credential keeps its number of iterations.
-			if err := security.SetPassword(ctx, v.Cluster, u.Name, password, []string{c.Mechanism}, c.Iterations); err != nil {
-				return err
-			}
-		}
-		return v.AwaitApplied(nil)
+		_, err := security.ChangePassword(ctx, v.Cluster, u, password, security.PasswordChange{})
+		return v.AwaitRevoked(err)
 	}
 	return p, nil
 }
@@ -186,7 +195,8 @@ func planDeleteUser(v *web.Request) (*web.Plan, error) {
 		return nil, err
 	}
 	p.Title, p.Button, p.Note = "Delete user "+u.Name, "Delete user", "The user's ACLs and quotas are not deleted."
+	p.Warnings = append(p.Warnings, aclWarnings(v, u.Name, "This ACL remains, and applies to a later user with the same name: ")...)
 	p.Steps = []web.Step{{What: "user " + u.Name, Before: new(strings.Join(mechanismsOf(u), ", "))}}
-	p.Do = func(ctx context.Context) error { return v.AwaitApplied(security.DeleteUser(ctx, v.Cluster, u.Name)) }
+	p.Do = func(ctx context.Context) error { return v.AwaitRevoked(security.DeleteUser(ctx, v.Cluster, u.Name)) }
 	return p, nil
 }

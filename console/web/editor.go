@@ -163,6 +163,18 @@ func (v *Request) AwaitApplied(err error) error {
 	return err
 }
 
+// AwaitRevoked is like AwaitApplied for a change that takes access away. It waits longer, and returns an error that names the brokers that may not have
+// applied the change, because they still grant that access.
+func (v *Request) AwaitRevoked(err error) error {
+	if err != nil {
+		return err
+	}
+	if behind, _ := cluster.AwaitApplied(v.Ctx, v.Cluster); len(behind) > 0 { // Without the permissions, only fenced brokers are known to be behind.
+		return errors.New(cluster.DescribeBehind(behind))
+	}
+	return nil
+}
+
 // appliedWait limits how long a hung broker can delay the response to a change.
 const appliedWait = 2 * time.Second
 

@@ -60,6 +60,7 @@ var catalog = map[Kind]entry{
 	RaftCertificateUntrusted:  fails("docs/operate/security.md#rejected-reloads"),
 	KerberosLoginFailed:       fails("docs/operate/authentication.md#kerberos-errors", PossiblyUnused),
 	ConfigUnresolved:          fails("docs/operate/authentication.md#placeholders-in-dynamic-configs"),
+	NodePasswordOutdated:      fails("docs/operate/authentication.md#passwords-of-nodes"),
 	OAuthKeysMissing:          fails("docs/operate/dependencies.md#oauth-identity-provider"),
 	OAuthProviderUnavailable:  fails("docs/operate/runbooks.md#unavailable-dependency", Cached, OfMirrorSource),
 	KeytabUnusable:            fails("docs/operate/runbooks.md#unavailable-dependency", Unauthenticated, OfMirrorSource),

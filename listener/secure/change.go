@@ -141,5 +141,5 @@ func (m *material) verifyPeer(other *material) error {
 // Listener returns the name of the listener.
 func (l *Logins) Listener() string { return l.name }
 
-// SetPasswords replaces the users of the PLAIN mechanism. Open connections are not affected.
+// SetPasswords replaces the users of the PLAIN mechanism.
 func (l *Logins) SetPasswords(users map[string]string) { l.passwords.Store(&users) }

@@ -85,6 +85,8 @@ type authenticator struct {
 	mechanism string              // from the first authentication; re-authentication must use the same
 	exchange  sasl.Exchange       // nil unless an authentication is in progress
 	identity  *protocol.Principal // nil until the first authentication succeeds
+	// standingOf returns the standing of the credential that the exchange has used for an identity. It is nil for OAuth and Kerberos.
+	standingOf func(*sasl.Identity) standing
 }
 
 // Step implements listener.Authenticator.
@@ -163,6 +165,9 @@ func (l *authenticator) startSession(identity *sasl.Identity, now time.Time) (in
 	if life > 0 {
 		in.Expires = now.Add(life)
 	}
+	if l.standingOf != nil {
+		in.Standing = l.standingOf(identity)
+	}
 	l.identity, l.exchange = &in.Principal, nil
 	return in, life
 }
@@ -187,11 +192,13 @@ func (l *authenticator) handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHan
 }
 
 // begin starts an exchange for a mechanism that package config has validated.
-func (l *Logins) begin(mechanism string) sasl.Exchange {
+func (l *authenticator) begin(mechanism string) sasl.Exchange {
 	kind, hash := image.ScramSHA256, sha256.New
 	switch mechanism {
 	case config.Plain:
-		return sasl.Plain{Passwords: *l.passwords.Load()}
+		passwords := *l.passwords.Load()
+		l.standingOf = func(id *sasl.Identity) standing { return l.plainStanding(id.User, passwords[id.User]) }
+		return sasl.Plain{Passwords: passwords}
 	case config.OAuthBearer:
 		return &sasl.Bearer{Check: l.provider.check}
 	case config.GSSAPI:
@@ -205,12 +212,15 @@ func (l *Logins) begin(mechanism string) sasl.Exchange {
 }
 
 // find returns the SCRAM credential of a user or delegation token, or nil if there is none.
-func (l *Logins) find(name string, token bool, kind image.ScramMechanism) (c *sasl.Credential, err error) {
-	user := name
+func (l *authenticator) find(name string, token bool, kind image.ScramMechanism) (c *sasl.Credential, err error) {
+	user, im := name, l.known.Image()
 	if token {
 		c, err = l.token(name, kind, time.Now())
-	} else if known := l.known.Image().ScramCredential(name, kind); known != nil {
+		l.standingOf = func(id *sasl.Identity) standing { return l.tokenStanding(name, id.Expires) }
+	} else if known := im.ScramCredential(name, kind); known != nil {
 		c = credential(known, sasl.Identity{User: name})
+		follow := l.scramStanding(im, known) // The connection must not retain the image.
+		l.standingOf = func(*sasl.Identity) standing { return follow }
 	}
 	if c != nil {
 		user = c.Identity.User

@@ -86,7 +86,7 @@ func user(name, password string) franz.Mechanism {
 // real users.
 func TestUnknownUserSaltIsConsistent(t *testing.T) {
 	salt := func(mechanism string) string {
-		response, _, err := logins(t, nil, nil).begin(mechanism).Next([]byte("n,,n=nobody,r=theirs"))
+		response, _, err := (&authenticator{Logins: logins(t, nil, nil)}).begin(mechanism).Next([]byte("n,,n=nobody,r=theirs"))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -38,7 +38,7 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 	if t == nil {
 		return nil, errors.New("delegation token not found")
 	}
-	ends := time.UnixMilli(min(t.ExpirationTimestamp, t.MaxTimestamp))
+	ends := tokenExpiry(t)
 	if ends.Sub(now) < sasl.MinLifetime {
 		return nil, fmt.Errorf("the delegation token expired on %s", ends.UTC().Format(time.DateTime))
 	}
@@ -51,6 +51,10 @@ func (l *Logins) token(id string, mechanism image.ScramMechanism, now time.Time)
 		return nil, fmt.Errorf("the delegation token's owner %s is not a User principal", t.Owner)
 	}
 	return credential(c, sasl.Identity{User: owner, Token: true, Expires: ends}), nil
+}
+
+func tokenExpiry(t *image.DelegationToken) time.Time {
+	return time.UnixMilli(min(t.ExpirationTimestamp, t.MaxTimestamp))
 }
 
 // credential returns the cached credential of a token, or derives it.

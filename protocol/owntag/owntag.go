@@ -82,6 +82,9 @@ const (
 	TokenProof = 20031
 	// DefaultFactor is an empty field of a topic in a CreateTopics request. It states that no config chose the topic's replication factor.
 	DefaultFactor = 20040
+	// EndSessions is an empty field of AlterUserScramCredentials. It ends the sessions of the users in the request. A controller that supports it repeats the
+	// field in the response, also to a request without users.
+	EndSessions = 20071
 )
 
 // Fields of the group and share coordinators. 0x6b76 is "kv" in ASCII.

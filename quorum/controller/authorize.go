@@ -1,13 +1,17 @@
 package controller
 
 import (
+	"strings"
+
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
 
 // The operations and resource types that the controller authorizes, with Kafka's codes (org.apache.kafka.common.acl.AclOperation and
 // org.apache.kafka.common.resource.ResourceType).
 const (
+	opWrite           int8 = 4
 	opCreate          int8 = 5
 	opDelete          int8 = 6
 	opAlter           int8 = 7
@@ -36,6 +40,18 @@ func (c Caller) authorizeCluster(operation int8) *errcode.Error {
 		return nil
 	}
 	return codeOnlyError(errcode.ClusterAuthorizationFailed)
+}
+
+// authorizeDeadLetters requires WRITE on a share group's dead-letter topic for a change that makes the brokers write to it, or write more to it. The
+// brokers write with their own privileges.
+func (c Caller) authorizeDeadLetters(r image.Resource, proposed, current map[string]string) *errcode.Error {
+	const nameKey, copyKey = "errors.deadletterqueue.topic.name", "errors.deadletterqueue.copy.record.enable"
+	topic := strings.TrimSpace(proposed[nameKey])
+	unchanged := proposed[nameKey] == current[nameKey] && proposed[copyKey] == current[copyKey]
+	if r.Type != image.ResourceGroup || topic == "" || unchanged || c.authorized(opWrite, resourceTopic, topic) {
+		return nil
+	}
+	return errcode.New(errcode.TopicAuthorizationFailed, "Setting the dead-letter queue of group %s requires WRITE on topic %s.", r.Name, topic)
 }
 
 // MayAlterCluster reports whether the caller has ALTER on the cluster, with which it could grant itself any permission.

@@ -155,6 +155,9 @@ func checkConfigChange(in Input, guard *guardrail.Checker, c *configChange) *err
 		}
 		delete(proposed, key)
 	}
+	if err := in.Caller.authorizeDeadLetters(c.resource, proposed, current); err != nil {
+		return err
+	}
 	if err := checkResourceConfig(in, c.resource, proposed, current); err != nil {
 		return err
 	}

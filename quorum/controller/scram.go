@@ -10,8 +10,11 @@ import (
 
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/sessionepoch"
 	"kvorum/metadatalog/zkmode"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
+	"kvorum/protocol/owntag"
 )
 
 // The limits of a SCRAM iteration count (ScramMechanism.minIterations, ScramControlManager.MAX_ITERATIONS).
@@ -26,6 +29,10 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 	res := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
 	denied := in.Caller.authorizeCluster(opAlter)
 	users, changes := scramChanges(in, req)
+	_, endSessions := protocol.Tagged(&req.UnknownTags, owntag.EndSessions)
+	if endSessions {
+		res.UnknownTags.Set(owntag.EndSessions, nil)
+	}
 	var records []record.Message
 	for _, user := range users {
 		change, err := changes[user], denied
@@ -34,6 +41,7 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 		}
 		if err == nil {
 			records = append(records, message(change.record))
+			records = append(records, revocations(in.Image, user, change.record, endSessions)...)
 		}
 		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		r.User = user
@@ -41,6 +49,26 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 		res.Results = append(res.Results, r)
 	}
 	return Decision{Records: records, Atomic: true}, res
+}
+
+// revocations returns the records that end a user's other access along with a change of one credential. A delegation token that a deleted user owns or has
+// requested would let that user authenticate for another week.
+func revocations(im *image.Image, user string, change record.Record, endSessions bool) []record.Message {
+	_, removal := change.(*record.RemoveUserScramCredentialRecord)
+	deleted := removal && (im.ScramCredential(user, image.ScramSHA256) == nil || im.ScramCredential(user, image.ScramSHA512) == nil)
+	switch {
+	case deleted:
+		records, principal := sessionepoch.Forget(im, user), "User:"+user
+		for t := range im.DelegationTokens() {
+			if t.Owner == principal || t.Requester == principal {
+				records = append(records, tokenRemoval(t))
+			}
+		}
+		return records
+	case endSessions:
+		return []record.Message{sessionepoch.Bump(im, user)}
+	}
+	return nil
 }
 
 // scramChange is the change that a request makes to one user.

@@ -81,17 +81,14 @@ func (c claims) stringList(name string) []string {
 	return nil
 }
 
-// checkIssuerAndAudience validates the iss and aud claims. By default, a token that has an audience is rejected if no expected audience is configured.
+// checkIssuerAndAudience validates the iss and aud claims.
 func (c claims) checkIssuerAndAudience(rules *config.OAuth) error {
 	if issuer, _ := c["iss"].(string); rules.Issuer != "" && issuer != rules.Issuer {
 		return fmt.Errorf("issuer %.200q (iss) does not match sasl.oauthbearer.expected.issuer", issuer)
 	}
 	named := c.stringList("aud")
 	expected := func(one string) bool { return slices.Contains(rules.Audience, one) }
-	switch {
-	case len(rules.Audience) == 0 && len(named) > 0 && !rules.AnyAudience:
-		return fmt.Errorf("audience is %.200q (aud), but sasl.oauthbearer.expected.audience is not set", named)
-	case len(rules.Audience) > 0 && !slices.ContainsFunc(named, expected):
+	if len(rules.Audience) > 0 && !slices.ContainsFunc(named, expected) {
 		return fmt.Errorf("audience %.200q (aud) does not match sasl.oauthbearer.expected.audience", named)
 	}
 	return nil

@@ -83,6 +83,15 @@ func (d *Dialer) CheckCredentials(node kafka.NodeID) (all []problem.Problem) {
 	return all
 }
 
+// Settings yields the name of each listener with the settings for the next connection to it.
+func (d *Dialer) Settings(yield func(listener string, s *login.Settings) bool) {
+	for _, name := range slices.Sorted(maps.Keys(d.listeners)) {
+		if !yield(name, d.listeners[name].current()) {
+			return
+		}
+	}
+}
+
 // renew switches to new properties if they are valid.
 func (d *clientSecurity) renew(properties map[string]string) error {
 	d.renewing.Lock()

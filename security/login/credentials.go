@@ -62,5 +62,5 @@ func newPasswordMechanism(mechanism string, auth scram.Auth) (m sasl.Mechanism, 
 	if auth.IsToken {
 		return m, nil
 	}
-	return passwordMechanism{m, auth.User}, nil
+	return passwordMechanism{m, auth.User, auth.Pass}, nil
 }

@@ -16,7 +16,16 @@ import (
 // passwordMechanism is a SASL mechanism that authenticates a user with a password.
 type passwordMechanism struct {
 	sasl.Mechanism
-	user string
+	user, password string
+}
+
+// Password returns the mechanism, user name and password with which s authenticates. ok is false if s uses no password.
+func (s *Settings) Password() (mechanism, user, password string, ok bool) {
+	m, ok := s.SASL().(passwordMechanism)
+	if !ok {
+		return "", "", "", false
+	}
+	return m.Name(), m.user, m.password, true
 }
 
 // Names returns the likely user names of a client that connects with s. The cluster's mapping rules for certificates, tickets and tokens determine

@@ -120,6 +120,14 @@ console:
     tlsSecret: ""
     annotations: {}
 
+# Only the client ports are open to other pods, if the cluster's network plugin enforces network policies.
+networkPolicy:
+  enabled: true
+  # Namespaces whose pods may reach port 9404, which has the metrics and the console. List those of Prometheus and of the console's ingress controller.
+  httpNamespaces: []
+  # Other sources for that port, as NetworkPolicy peers, such as {ipBlock: {cidr: 10.1.0.0/16}}.
+  httpFrom: []
+
 serviceMonitor:
   # Requires the Prometheus Operator.
   enabled: false
@@ -149,7 +157,7 @@ apply:
   #   acls:
   #     - {allow: "User:billing", consume: ["topic:orders", "group:billing"]}
   declarations: {}
-  # Also deletes the resources that match declarations.owns but are not declared.
+  # Also deletes the resources that match declarations.owns but are not declared. A topic is deleted only if it has `delete: true`.
   prune: false
 
 # The chart's jobs, and the sidecar that watches tls.caSecret and tls.raftCASecret.

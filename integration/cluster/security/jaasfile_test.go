@@ -48,6 +48,7 @@ func TestJAASFileWithKerberosAndOAuth(t *testing.T) {
 		"sasl.enabled.mechanisms":             "GSSAPI,OAUTHBEARER",
 		"sasl.oauthbearer.jwks.endpoint.url":  provider.Keys,
 		"sasl.oauthbearer.token.endpoint.url": provider.Tokens,
+		"sasl.oauthbearer.expected.issuer":    testoauth.Issuer,
 		"sasl.oauthbearer.expected.audience":  testoauth.Audience,
 	}
 	ctx := peer.WithClientOptions(t.Context(), kgo.SASL(as.SASL()))

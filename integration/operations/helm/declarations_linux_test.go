@@ -60,13 +60,15 @@ func TestDeclarationsFollowHelmRevisions(t *testing.T) {
 		t.Errorf("the rollback must restore the retention, and keep the later topic and partitions:\n%s", out)
 	}
 	k.sh(helmUpgrade + waitForJobs + k.declare("{orders: {}}"))
+	first.kvorum("topic describe payments") // Pruning deletes no topic.
+	k.sh(helmUpgrade + waitForJobs + k.declare("{orders: {}, payments: {delete: true}}"))
 	if out := first.kvorum("export"); strings.Contains(out, "payments") || !strings.Contains(out, "admin") {
-		t.Errorf("the upgrade must prune the topic, but not the user admin:\n%s", out)
+		t.Errorf("the upgrade must delete the topic, but not prune the user admin:\n%s", out)
 	}
-	first.kvorum("topic create later")
+	first.kvorum("topic create payments")
 	k.sh("helm rollback kvorum --timeout 8m " + waitForJobs)
 	k.sh("helm rollback kvorum --timeout 8m " + waitForJobs) // This returns to the revision of the last upgrade.
-	first.kvorum("topic describe later")
+	first.kvorum("topic describe payments")
 	if !slices.Equal(pods, k.podUIDs()) {
 		t.Error("a change of the declarations restarted a pod")
 	}

@@ -23,6 +23,7 @@ mode: separate
 brokers: {replicas: 4}
 external: {type: NodePort, firstNodePort: 31000}
 console: {ingress: {host: ops.example.com}}
+networkPolicy: {httpNamespaces: [ingress-nginx]}
 tls: {trustedCAConfigMap: trusted}
 tieredStorage: {url: %q, credentialsSecret: s3}
 config: {log.retention.check.interval.ms: 500, log.initial.task.delay.ms: 0, remote.log.manager.task.interval.ms: 500, kvorum.remote.copy.max.age.ms: 1000}

@@ -3,8 +3,6 @@ package connect
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,9 +27,5 @@ func AwaitBrokers(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, don
 	if len(behind) == 0 {
 		return done
 	}
-	names := make([]string, len(behind))
-	for i, b := range behind {
-		names[i] = fmt.Sprintf("broker %d (%s)", b.Broker, b.Why)
-	}
-	return errors.Join(done, exit.UnhealthyError("the change is committed, but may not be in effect yet on "+strings.Join(names, ", ")))
+	return errors.Join(done, exit.UnhealthyError(cluster.DescribeBehind(behind)))
 }

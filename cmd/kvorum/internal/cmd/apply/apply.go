@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 
@@ -133,7 +134,8 @@ func (d *applyOptions) add(cmd *cobra.Command) {
 
 // show prints the plan and checks that the cluster would accept it. If passwords is true, the passwords that the plan sets must be available.
 func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired, passwords bool) (*declared.Plan, error) {
-	plan, err := reconcile.Plan(ctx, c, want, d.prune)
+	password := func(u declared.UserChange) (string, error) { return declaredPassword(env.Of(cmd), u) }
+	plan, err := reconcile.PlanWithPasswords(ctx, c, want, d.prune, password)
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +145,7 @@ func (d *applyOptions) show(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	reportPatterns(ctx, cmd, c, want, plan)
 	d.executor = reconcile.Applier{Cluster: c, Plan: plan}
 	if passwords {
-		d.executor.Password = func(u declared.UserChange) (string, error) { return declaredPassword(env.Of(cmd), u) }
+		d.executor.Password = password
 	}
 	if err := d.executor.Check(ctx); err != nil {
 		return plan, withFilePositions(plan, err)
@@ -156,6 +158,15 @@ func (d *applyOptions) print(ctx context.Context, cmd *cobra.Command, c *admin.C
 	moves, err := reconcile.Moves(ctx, c, plan)
 	if err != nil {
 		return err
+	}
+	if len(plan.Uncompared) > 0 {
+		output.Fprintf(cmd.ErrOrStderr(), "warning: no password was supplied for %s, so a changed password is not detected or applied\n",
+			cli.Named("user", plan.Uncompared))
+	}
+	for _, u := range plan.Users {
+		if u.Action == declared.Create {
+			connect.NoteInheritedACLs(ctx, cmd, c, u.Name)
+		}
 	}
 	if d.out.IsTable() {
 		return writePlan(cmd.OutOrStdout(), plan, moves)
@@ -187,13 +198,18 @@ func declaredPassword(vars env.Vars, u declared.UserChange) (string, error) {
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(filepath.Dir(u.At.File), path)
 		}
-		return cli.ReadSecret(vars, nil, "password", "file:"+path)
+		password, err := cli.ReadSecret(vars, nil, "password", "file:"+path)
+		if errors.Is(err, fs.ErrNotExist) {
+			err = reconcile.NoPassword(err)
+		}
+		return password, err
 	}
 	name := strings.TrimPrefix(u.Password, "env:")
 	if password := vars.Get(name); password != "" {
 		return password, nil
 	}
-	return "", fmt.Errorf("%s:%d: user %s needs a password, but the environment variable %s is empty or not set", u.At.File, u.At.Line, u.Name, name)
+	return "", reconcile.NoPassword(
+		fmt.Errorf("%s:%d: user %s needs a password, but the environment variable %s is empty or not set", u.At.File, u.At.Line, u.Name, name))
 }
 
 // apply executes the plan that show printed.
@@ -214,7 +230,7 @@ func (d *applyOptions) apply(ctx context.Context, cmd *cobra.Command, c *admin.C
 	if ctx.Err() != nil {
 		return errors.New("interrupted: run the same command again to apply the remaining changes")
 	}
-	if len(plan.Users)+len(plan.ACLs) > 0 {
+	if len(plan.Users)+len(plan.ACLs) > 0 || plan.Count()[declared.Delete] > 0 {
 		err = connect.AwaitBrokers(ctx, cmd, c, err)
 	}
 	if len(failed) > 0 {

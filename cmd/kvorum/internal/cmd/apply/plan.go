@@ -99,6 +99,9 @@ func writeUser(to io.Writer, u declared.UserChange) {
 		if u.Iterations > 0 {
 			output.Fprintf(to, " with %d iterations", u.Iterations)
 		}
+		if u.Compared == declared.PasswordUnknown {
+			output.Fprintf(to, " (it may be unchanged: a comparison needs a SCRAM listener)")
+		}
 	}
 	output.Fprintln(to)
 }

@@ -14,7 +14,7 @@ import (
 // Unattended checks and applies a plan as `kvorum apply --yes` does, for a command that makes its own plan and retries.
 type Unattended struct {
 	// Password returns the password for a user that the plan creates or changes.
-	Password func(declared.UserChange) (string, error)
+	Password reconcile.Passwords
 	DryRun   bool
 	Out      output.Printer
 }

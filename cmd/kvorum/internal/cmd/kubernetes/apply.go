@@ -59,7 +59,7 @@ func applyCommand() *cobra.Command {
 	flags.StringVar(&f.upgradeConfigMap, "upgrade-configmap", "", "delete no topics and keep added partitions unless this ConfigMap has the same id")
 	flags.StringVar(&f.brokerSet, "statefulset", "", "name of the brokers' StatefulSet")
 	flags.StringVar(&f.controllerSet, "controller-statefulset", "", "name of the StatefulSet of separate controllers")
-	flags.BoolVar(&f.prune, "prune", false, "also delete resources that match \"owns\" but are not declared")
+	flags.BoolVar(&f.prune, "prune", false, "also delete resources, except topics, that match \"owns\" but are not declared")
 	flags.DurationVar(&f.retryFor, "retry-for", time.Minute, "how long to retry a rejected change after the rollout has finished")
 	cli.Must(cmd.MarkFlagRequired("configmap"))
 	cli.Must(cmd.MarkFlagRequired("statefulset"))
@@ -130,34 +130,36 @@ func (f *applyFlags) attempt(ctx context.Context, cmd *cobra.Command) (rollingOu
 		return rollingOut, err
 	}
 	return rollingOut, f.brokers.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
-		plan, err := f.plan(ctx, c, want, rollback)
+		f.Password = func(u declared.UserChange) (string, error) { return f.password(ctx, u) }
+		plan, err := f.plan(ctx, cmd, c, want, rollback)
 		if err == nil {
 			err = awaitRegistrations(ctx, c, plan, brokers)
 		}
 		if err != nil {
 			return err
 		}
-		f.Password = func(u declared.UserChange) (string, error) { return f.password(ctx, u) }
 		return f.Run(ctx, cmd, c, want, plan)
 	})
 }
 
-func (f *applyFlags) plan(ctx context.Context, c *admin.Cluster, want *declared.Desired, rollback bool) (*declared.Plan, error) {
-	have, err := reconcile.State(ctx, c, want.Needs())
-	if err != nil {
-		return nil, err
-	}
+func (f *applyFlags) plan(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, want *declared.Desired, rollback bool) (*declared.Plan, error) {
 	if rollback {
+		have, err := reconcile.State(ctx, c, want.Needs())
+		if err != nil {
+			return nil, err
+		}
 		want = forRollback(want, have)
 	}
-	plan, err := reconcile.Plan(ctx, c, want, f.prune)
+	plan, err := reconcile.PlanWithPasswords(ctx, c, want, f.prune, f.Password)
 	if err != nil {
 		return nil, err
+	}
+	for _, name := range keepUndeclaredTopics(plan, want) {
+		output.Fprintf(cmd.ErrOrStderr(), "topic %s is owned but not declared: to delete it, declare it with `delete: true`\n", name)
 	}
 	if rollback { // The topics that a later revision has created may have records by now, and a rollback is often automatic.
 		plan.Topics = slices.DeleteFunc(plan.Topics, func(t declared.TopicChange) bool { return t.Action == declared.Delete })
 	}
-	setPasswords(plan, want, have)
 	return plan, nil
 }
 
@@ -205,7 +207,7 @@ func (f *applyFlags) isRollback(ctx context.Context) (bool, error) {
 func (f *applyFlags) password(ctx context.Context, u declared.UserChange) (string, error) {
 	reference, found := strings.CutPrefix(u.Password, secretPrefix)
 	if !found {
-		return "", fmt.Errorf("user %s needs a password: set its passwordSecret", u.Name)
+		return "", reconcile.NoPassword(fmt.Errorf("user %s needs a password: set its passwordSecret", u.Name))
 	}
 	name, key, _ := strings.Cut(reference, "/")
 	var secret struct{ Data map[string][]byte }

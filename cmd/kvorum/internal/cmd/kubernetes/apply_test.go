@@ -49,6 +49,7 @@ func TestApplyFollowsRevisionsAndRollbacks(t *testing.T) {
 		first  = `{topics: {orders: {partitions: 1, configs: {retention.ms: 1000000}}}, ` + common + `}`
 		second = `{topics: {orders: {partitions: 2, configs: {retention.ms: 2000000}}, payments: {}}, ` + common + `}`
 		third  = `{topics: {orders: {}}, ` + common + `}`
+		fourth = `{topics: {orders: {}, payments: {delete: true}}, ` + common + `}`
 	)
 	for _, step := range []struct{ declarations, flags, printed, want string }{
 		{first, "--dry-run", "+ topic orders", "0 topics, 0 partitions, retention "},
@@ -58,7 +59,9 @@ func TestApplyFollowsRevisionsAndRollbacks(t *testing.T) {
 		{first, "--prune --upgrade-configmap later", "", "2 topics, 2 partitions, retention 1000000"},
 		{first, "--prune --upgrade-configmap missing", "", "2 topics, 2 partitions, retention 1000000"},
 		{third, "", "owned by the files but not declared", "2 topics, 2 partitions, retention 1000000"},
-		{third, "--prune --upgrade-configmap this", "topic payments: deleted", "1 topics, 2 partitions, retention "},
+		{third, "--prune --upgrade-configmap this", "", "2 topics, 2 partitions, retention "},
+		{fourth, "--prune --upgrade-configmap later", "", "2 topics, 2 partitions, retention "},
+		{fourth, "--prune --upgrade-configmap this", "topic payments: deleted", "1 topics, 2 partitions, retention "},
 	} {
 		out, err := runApply(t, time.Minute, step.declarations, rolledOut, step.flags+" -b "+cluster.Bootstrap)
 		if err != nil || !strings.Contains(out, step.printed) {

@@ -100,24 +100,15 @@ func forRollback(want *declared.Desired, have *declared.State) *declared.Desired
 	return &possible
 }
 
-// setPasswords makes the plan set the password of every user that has a Secret. A cluster cannot report whether a password differs, and the new password
-// must replace the old one for every mechanism.
-func setPasswords(plan *declared.Plan, want *declared.Desired, have *declared.State) {
-	for _, u := range want.Users {
-		if u.Delete || !strings.HasPrefix(u.Password, secretPrefix) || len(have.Users[u.Name]) == 0 {
-			continue
+// keepUndeclaredTopics removes the pruned topics from a plan, and returns their names. Helm drops a key without a value, such as a bare `orders:`, so a
+// topic's absence from the values does not show that the operator wants it deleted.
+func keepUndeclaredTopics(plan *declared.Plan, want *declared.Desired) (kept []string) {
+	plan.Topics = slices.DeleteFunc(plan.Topics, func(change declared.TopicChange) bool {
+		undeclared := !slices.ContainsFunc(want.Topics, func(t declared.Topic) bool { return t.Name == change.Name })
+		if undeclared {
+			kept = append(kept, change.Name)
 		}
-		change := declared.UserChange{
-			Action: declared.Change, Name: u.Name, Mechanisms: slices.Clone(u.Mechanisms), Iterations: u.Iterations, Password: u.Password, At: u.At,
-		}
-		for _, c := range have.Users[u.Name] {
-			if !slices.Contains(change.Mechanisms, c.Mechanism) {
-				change.Mechanisms = append(change.Mechanisms, c.Mechanism)
-			}
-			if u.Iterations == 0 {
-				change.Iterations = max(change.Iterations, c.Iterations)
-			}
-		}
-		plan.Users = append(slices.DeleteFunc(plan.Users, func(planned declared.UserChange) bool { return planned.Name == u.Name }), change)
-	}
+		return undeclared
+	})
+	return kept
 }

@@ -47,7 +47,7 @@ func (n *newPassword) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringVar(&n.password, "password", "", "password source, as file:PATH or env:NAME (default: prompt for it)")
 	flags.BoolVar(&n.generate, "generate", false, "generate a random password and print it once")
-	flags.Int32Var(&n.iterations, "iterations", 0, "SCRAM iteration count, from 4096 to 16384; higher values resist brute force better (default 4096)")
+	flags.Int32Var(&n.iterations, "iterations", 0, "SCRAM iteration count, from 4096 to 16384; more resist brute force better (default: 4096, or the current one)")
 	cmd.MarkFlagsMutuallyExclusive("password", "generate")
 	cli.AddDryRun(cmd, &n.dryRun)
 	output.AddResults(cmd)
@@ -105,16 +105,17 @@ func (n *newPassword) check() error {
 	return nil
 }
 
-// set sets the user's password, or checks the change in a dry run, and prints the result.
-func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, would, done string) error {
+// set runs change, or makes the checks of a dry run, and prints the result. change returns the past tense of what it did.
+func (n *newPassword) set(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, user, password, would string, change func() (string, error)) error {
 	if n.dryRun {
 		if err := n.check(); err != nil {
 			return err
 		}
 		connect.WarnUnlessMayAlter(ctx, cmd, c)
-		return output.ReportResult(cmd, true, would, done, []string{user})
+		return output.ReportResult(cmd, true, would, "", []string{user})
 	}
-	if err := security.SetPassword(ctx, c, user, password, n.mechanisms, n.iterations); err != nil {
+	done, err := change()
+	if err != nil {
 		return err
 	}
 	if err := output.ReportResult(cmd, false, would, done, []string{user}); err != nil {
@@ -157,7 +158,10 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(users) > 0 {
 					return fmt.Errorf("user %s already exists: change the password with `kvorum user password`", user)
 				}
-				return n.set(ctx, cmd, c, user, password, "create", "created")
+				connect.NoteInheritedACLs(ctx, cmd, c, user)
+				return n.set(ctx, cmd, c, user, password, "create", func() (string, error) {
+					return "created", security.SetPassword(ctx, c, user, password, n.mechanisms, n.iterations)
+				})
 			})
 		},
 	}
@@ -168,11 +172,14 @@ func createCommand(flags *connect.BrokerFlags) *cobra.Command {
 
 func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var n newPassword
+	var endSessions bool
 	cmd := &cobra.Command{
 		Use: "password USER", Short: "Change a user's password", Args: cobra.ExactArgs(1),
-		Long: "Change a user's password. Existing connections stay open until they close or must reauthenticate\n" +
-			"(connections.max.reauth.ms).",
-		Example: "  kvorum user password orders\n  kvorum user password orders --password=env:PASSWORD",
+		Long: "Change a user's password. The previous password stops working immediately for new connections.\n" +
+			"kvorum closes the connections that used it after kvorum.sasl.password.change.grace.ms (15 minutes),\n" +
+			"or immediately with --end-sessions. Connections between nodes stay open. Apache Kafka closes none.",
+		Example: "  kvorum user password orders\n  kvorum user password orders --password=env:PASSWORD\n" +
+			"  kvorum user password orders --generate --end-sessions    # the password has leaked",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			password, err := n.read(cmd, names[0])
 			if err != nil {
@@ -186,17 +193,26 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if len(users) == 0 {
 					return fmt.Errorf("user %s not found: create it with `kvorum user create`", names[0])
 				}
-				for _, cred := range users[0].Credentials {
-					n.mechanisms = append(n.mechanisms, cred.Mechanism)
+				if endSessions && n.dryRun {
+					if err := security.CheckEndSessions(ctx, c); err != nil {
+						return err
+					}
 				}
 				if err := cli.ConfirmOnCluster(ctx, cmd, c, "Replace the password of user "+names[0]); err != nil {
 					return err
 				}
-				return n.set(ctx, cmd, c, names[0], password, "change the password", "password changed")
+				return n.set(ctx, cmd, c, names[0], password, "change the password", func() (string, error) {
+					changed, err := security.ChangePassword(ctx, c, users[0], password, security.PasswordChange{Iterations: n.iterations, EndSessions: endSessions})
+					if !changed {
+						return "password unchanged", err
+					}
+					return "password changed", err
+				})
 			})
 		},
 	}
 	n.add(cmd)
+	cmd.Flags().BoolVar(&endSessions, "end-sessions", false, "close the user's connections immediately instead of after the grace period")
 	cli.AddYes(cmd, nil)
 	return cmd
 }
@@ -230,9 +246,8 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "delete USER...", Short: "Delete SCRAM users", Args: cobra.MinimumNArgs(1),
-		Long: "Delete SCRAM users. A deleted user can no longer authenticate, but its existing connections stay\n" +
-			"open until they close or must reauthenticate (connections.max.reauth.ms). To revoke access for those\n" +
-			"connections too, use `kvorum acl delete`.",
+		Long: "Delete SCRAM users, and list the ACLs that remain for them. kvorum closes a deleted user's connections\n" +
+			"and revokes its delegation tokens. Apache Kafka does neither, so also run `kvorum acl delete` there.",
 		Example: "  kvorum user delete orders --dry-run\n  kvorum user delete orders",
 		RunE: func(cmd *cobra.Command, names []string) error {
 			return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error {
@@ -254,7 +269,11 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 				if err = output.ReportEach(cmd, dryRun, "delete", "deleted", names, err); dryRun || len(failed) == len(names) {
 					return err
 				}
-				warnOfLeftoverACLs(ctx, cmd, c, names)
+				for _, name := range names {
+					if failed[name] == nil {
+						connect.NoteRemainingACLs(ctx, cmd, c, name)
+					}
+				}
 				return connect.AwaitBrokers(ctx, cmd, c, err)
 			})
 		},
@@ -296,16 +315,4 @@ func existingUsers(ctx context.Context, c *admin.Cluster, names ...string) ([]se
 		}
 	}
 	return users, nil
-}
-
-// warnOfLeftoverACLs points out the remaining ACLs of deleted users, which would apply to a new user with the same name.
-func warnOfLeftoverACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, names []string) {
-	for _, name := range names {
-		principal := "User:" + name
-		entries, err := security.ACLs(ctx, c, security.ACL{Principal: principal}) // fails if the cluster has no authorizer
-		if err == nil && len(entries) > 0 {
-			output.Fprintf(cmd.ErrOrStderr(), "note: ACLs for %s still exist: delete them with `kvorum acl delete --allow %s --deny %s`\n",
-				principal, output.ShellQuote(principal), output.ShellQuote(principal))
-		}
-	}
 }
