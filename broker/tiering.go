@@ -60,7 +60,7 @@ func (b *Broker) openTiering() error {
 		Prefix: objects.Prefix, Keys: objects.Keys, Catalogs: b.catalogs, CacheBytes: own.CacheBytes, ReadAheadBytes: own.ReadAheadBytes,
 		MaxPending: own.MaxPendingReads, QuotaWindow: quota.Window(own.FetchQuota), Clock: clock.System, Logger: logger,
 		Defective: func(ctx context.Context, p remotecore.Partition, s remotecore.Segment) bool {
-			if !b.remote.ConfirmSegment(ctx, p, s.ID) {
+			if b.hasLocally(p, s) || !b.remote.ConfirmSegment(ctx, p, s.ID) {
 				return false
 			}
 			b.replicas.RecordLoss(loss.RemoteSegment, b.visible.Load().Topic(p.TopicID), p.Partition, s.Start, s.Last+1)
@@ -77,6 +77,16 @@ func (b *Broker) openTiering() error {
 	}, config.RemoteTuningOf(b.layers.Load().Running()))
 	b.backup, err = b.newBackup(objects)
 	return err
+}
+
+// hasLocally reports whether this broker's disk has the records of a remote segment, which are then not lost with it.
+func (b *Broker) hasLocally(p remotecore.Partition, s remotecore.Segment) bool {
+	hosted, err := b.replicas.Lookup(p.TopicPartition)
+	if err != nil {
+		return false
+	}
+	l := hosted.Log()
+	return l != nil && l.TopicID() == p.TopicID && l.LocalStart() <= s.Start && s.Last < l.LogEnd()
 }
 
 func (b *Broker) hostedReplicas() []remote.Replica {

@@ -131,6 +131,8 @@ func defect(key string, err error) (*report.Finding, error) {
 	switch {
 	case errors.Is(err, blobstore.ErrNotFound):
 		return &report.Finding{Kind: report.Missing, Key: key, Detail: err.Error()}, nil
+	case errors.Is(err, blobstore.ErrArchived):
+		return &report.Finding{Kind: report.Archived, Key: key, Detail: err.Error()}, nil
 	case errors.Is(err, object.ErrCorrupt):
 		return &report.Finding{Kind: report.Corrupt, Key: key, Detail: err.Error()}, nil
 	}

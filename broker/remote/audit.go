@@ -79,7 +79,7 @@ func (a *auditor) check(ctx context.Context, p PartitionStatus, offset kafka.Off
 	layout := core.LogOf(p.log.Tiering().Layout())
 	a.cfg.Catalogs.View(p.Partition, func(c *core.Catalog) { copies = c.Copies(layout, offset) })
 	for _, e := range copies {
-		err := a.runner.Bucket.Verify(ctx, p.Partition, e.Segment) // The reader reports a defect.
+		err := a.cfg.Reader.Check(ctx, p.Partition, e.Segment, func() bool { return a.confirmDefect(ctx, p.Partition, e.Segment.ID) }) // The reader reports a defect.
 		periodic.RemoteAudit.DoneIf(err == nil)
 		if object.Unusable(err) && !a.cfg.Reader.Defective(p.Partition)[e.Segment.ID] {
 			return offset // Nothing else remembers a defect that could not be confirmed, and the next pass may be a day away.

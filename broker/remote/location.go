@@ -90,7 +90,9 @@ func (s *Service) findSegment(ctx context.Context, location object.Location) err
 // findObject reads one byte of an object, and remembers its key if that succeeds.
 func (s *Service) findObject(ctx context.Context, key string) error {
 	body, err := s.cfg.Store.Get(ctx, key, 0, 1)
-	if err != nil {
+	if errors.Is(err, bucket.ErrArchived) {
+		return nil // The object exists, which confirms the location. The auditor reports it.
+	} else if err != nil {
 		return err
 	}
 	s.foundObject.Store(&key)

@@ -28,8 +28,9 @@ func (o segmentObjects) ConfirmLocation(ctx context.Context) error { return o.s.
 
 func (o segmentObjects) Reachable() bool { return o.s.prober.reachable() }
 
-func (o segmentObjects) Verify(ctx context.Context, p core.Partition, segment core.Segment) error {
-	return o.Check(ctx, p, segment, func() bool { return o.s.confirmDefect(ctx, p, segment.ID) })
+func (o segmentObjects) Verify(ctx context.Context, p core.Partition, e core.Extent) error {
+	pace := func(bytes int) error { return o.s.cfg.Scheduler.Wait(ctx, backgroundcore.Upload, bytes) }
+	return o.Reader.Verify(ctx, p, e, pace, func() bool { return o.s.confirmDefect(ctx, p, e.Segment.ID) })
 }
 
 func (o segmentObjects) Protected(p core.Partition, segment core.Segment) bool {

@@ -48,6 +48,7 @@ type Catalogs interface {
 // Reader reads and checks remote segments. It is implemented by reader.Reader, which reports the defects that it finds.
 type Reader interface {
 	Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) error
+	Verify(ctx context.Context, p core.Partition, e core.Extent, pace func(bytes int) error, confirm func() bool) error
 	Defective(p core.Partition) map[core.SegmentID]bool
 	Dismiss(logStarts map[core.Partition]kafka.Offset)
 	LeaderEpochs(ctx context.Context, p core.Partition, s core.Segment) ([]byte, error)

@@ -155,6 +155,7 @@ var tieringFocus = map[planted.Bug]struct {
 	planted.BootstrapFromOtherHistory:  {fault.Tiering{Unclean: true}, []fault.Kind{fault.StrandLeader, fault.LoseDisk}},
 	planted.DeleteBelowUnprovenStart:   {kinds: []fault.Kind{fault.DamageStart}},
 	planted.SkipOtherReplicasPrefix:    {kinds: []fault.Kind{fault.ToggleTiering, fault.MoveLeader}},
+	planted.DiscardUnannounced:         {kinds: []fault.Kind{fault.ToggleTiering, fault.MoveLeader}},
 	planted.DiscardBeforeFollowersCopy: {kinds: []fault.Kind{fault.ToggleTiering, fault.MoveLeader}},
 	planted.ExpireOnIncompleteCatalog:  {kinds: []fault.Kind{fault.KillBroker, fault.DelayCatalog, fault.MoveLeader}},
 	planted.TrustDefectiveCopy:         {kinds: []fault.Kind{fault.LoseObject}},

@@ -272,6 +272,8 @@ const (
 	ExpireRemoteWhileHeld
 	// DiscardBeforeFollowersCopy deletes the remote segments of a topic that is no longer tiered while an in-sync follower still lacks their records.
 	DiscardBeforeFollowersCopy
+	// DiscardUnannounced deletes the remote copies of retained records without condemning them first, although tiered storage may be enabled again.
+	DiscardUnannounced
 	// SkipOtherReplicasPrefix lets a leader that was elected after tiered storage was disabled delete the records that only other replicas have.
 	SkipOtherReplicasPrefix
 	// OscillateBalance makes the planner accept a move that only swaps the imbalance between two brokers, so a later plan reverses the move.
@@ -363,7 +365,8 @@ var names = [Bugs]string{
 	"RenewLeaseWhileBehind", "DeleteLocalWithoutCopy", "DeleteLocalPastHole", "FindByOffset", "CopyUncommitted", "ExpireOnIncompleteCatalog",
 	"ExpireUnconfirmed", "DeleteEarlierEpochs", "DeleteUnreplacedCopy", "DeleteStraddlingSegment", "DeleteRunningUpload",
 	"CountOverlaps", "IgnoreEarlierDeletions", "StartAtLocalStart", "BootstrapFromOtherHistory",
-	"DeleteLocalUnverified", "TrustDefectiveCopy", "DeleteBelowUnprovenStart", "ExpireRemoteWhileHeld", "DiscardBeforeFollowersCopy", "SkipOtherReplicasPrefix",
+	"DeleteLocalUnverified", "TrustDefectiveCopy", "DeleteBelowUnprovenStart", "ExpireRemoteWhileHeld", "DiscardBeforeFollowersCopy",
+	"DiscardUnannounced", "SkipOtherReplicasPrefix",
 	"OscillateBalance", "DropLastInSyncReplica", "LeakThrottles",
 	"WALSkipSync", "WALSkipRelease", "WALSkipCheckpointFlush", "WALCommitBeforeFlush",
 	"IgnoreProducerBarrier", "CompactProducerBarrier", "IgnoreProducerReset", "RepeatProducerReset",
@@ -391,6 +394,7 @@ var TieredBugs = []Bug{
 	DeleteLocalWithoutCopy, DeleteLocalPastHole, FindByOffset, CopyUncommitted, ExpireOnIncompleteCatalog, ExpireUnconfirmed,
 	DeleteEarlierEpochs, DeleteUnreplacedCopy, DeleteStraddlingSegment, DeleteRunningUpload, CountOverlaps, IgnoreEarlierDeletions, StartAtLocalStart,
 	BootstrapFromOtherHistory, DeleteLocalUnverified, TrustDefectiveCopy, DeleteBelowUnprovenStart, ExpireRemoteWhileHeld, DiscardBeforeFollowersCopy,
+	DiscardUnannounced,
 	SkipOtherReplicasPrefix,
 }
 

@@ -85,6 +85,7 @@ var catalog = map[Kind]entry{
 	RemoteCatalogUnavailable: fails("docs/operate/tiered-storage.md#troubleshooting"),
 	RemoteObjectMissing:      fails("docs/operate/tiered-storage.md#troubleshooting"),
 	RemoteObjectCorrupt:      fails("docs/operate/tiered-storage.md#troubleshooting"),
+	RemoteObjectArchived:     fails("docs/operate/tiered-storage.md#troubleshooting"),
 	RemoteKeyMissing:         fails("docs/operate/tiered-storage.md#troubleshooting"),
 	RemoteReadDenied:         fails("docs/operate/tiered-storage.md#troubleshooting"),
 	RemoteRecordsMissing:     fails("docs/operate/tiered-storage.md#verify-the-bucket"),

@@ -92,6 +92,8 @@ const (
 	RemoteObjectMissing Kind = "remote-object-missing"
 	// RemoteObjectCorrupt is a remote segment with an object that is truncated, is malformed or fails a checksum.
 	RemoteObjectCorrupt Kind = "remote-object-corrupt"
+	// RemoteObjectArchived is a remote segment with an object in an archive tier, from which it cannot be read.
+	RemoteObjectArchived Kind = "remote-object-archived"
 	// RemoteKeyMissing is an encrypted remote segment whose key pair the broker lacks.
 	RemoteKeyMissing Kind = "remote-key-missing"
 	// RemoteReadDenied is a remote segment that the broker is not permitted to read.

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+
+	"kvorum/internal/kafka"
 )
 
 // Verifier verifies the header and the CRC of every batch in a stream that arrives in chunks of any size. It retains only one header, so a corrupt length
@@ -13,6 +15,7 @@ type Verifier struct {
 	// start is the position of the current batch in the stream. seen counts its bytes so far, and size is valid once its header is complete.
 	start, seen, size int64
 	sum               uint32
+	end               kafka.Offset
 }
 
 // Add verifies the next chunk. It fails with ErrMagic or ErrCorrupt.
@@ -42,9 +45,13 @@ func (c *Verifier) Add(data []byte) error {
 			return c.errorAt(err)
 		}
 		c.start, c.seen = c.start+c.size, 0
+		c.end = header.EndOffset()
 	}
 	return nil
 }
+
+// EndOffset returns the offset after the last batch that has been verified, or 0.
+func (c *Verifier) EndOffset() kafka.Offset { return c.end }
 
 // Finish fails with ErrShort if the stream has ended inside a batch.
 func (c *Verifier) Finish() error {

@@ -109,6 +109,9 @@ const (
 	TxnStarts = 20032
 )
 
+// Condemned is an empty field of a segment in the checkpoint of the remote segment catalog (docs/internals/formats/remote-catalog.md).
+const Condemned = 20072
+
 // Fields of metadata records.
 const (
 	// SnapshotEndOffset is a field of a SnapshotHeader. It holds snapshot.Header.EndOffset.

@@ -10,12 +10,13 @@ import (
 // Kind classifies a finding.
 type Kind string
 
-// The kinds of findings. The first four mean that records may be unreadable. The others only waste space.
+// The kinds of findings. The first five mean that records may be unreadable. The others only waste space.
 const (
 	Hole      Kind = "hole"
 	Missing   Kind = "missing"
 	Truncated Kind = "truncated"
 	Corrupt   Kind = "corrupt"
+	Archived  Kind = "archived"
 	Orphan    Kind = "orphan"
 	Abandoned Kind = "abandoned"
 )

@@ -16,6 +16,8 @@ var (
 	ErrNotFound = errors.New("the object does not exist")
 	// ErrNoBucket means that the bucket or the root directory does not exist, or has been replaced.
 	ErrNoBucket = errors.New("the location does not exist")
+	// ErrArchived means that the object exists, but is in an archive tier.
+	ErrArchived = errors.New("the object is archived")
 	// ErrDenied means that the credentials are missing, invalid or expired, or lack a permission.
 	ErrDenied = errors.New("access denied")
 )

@@ -62,6 +62,8 @@ func (a *Azure) classify(err error) error {
 		return ErrNotFound
 	case code == bloberror.InvalidRange:
 		return errPastEnd
+	case code == bloberror.BlobArchived, code == bloberror.BlobBeingRehydrated:
+		return fmt.Errorf("%w: %w", ErrArchived, err)
 	case code == bloberror.ContainerNotFound, code == bloberror.ContainerBeingDeleted:
 		return fmt.Errorf("%w: %w", ErrNoBucket, err)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 )
 
 const (
@@ -160,4 +162,19 @@ func TestEndlessResponseFails(t *testing.T) {
 			t.Errorf("the listing ended with %v", last)
 		}
 	})
+}
+
+func TestArchivedObjectsAreRecognized(t *testing.T) {
+	t.Parallel()
+	store := newS3(t, testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
+		w.WriteHeader(http.StatusForbidden)
+		io.WriteString(w, "<Error><Code>InvalidObjectState</Code></Error>")
+	})))
+	if _, err := get(t.Context(), store, "a", 0, 1); !errors.Is(err, ErrArchived) || errors.Is(err, ErrDenied) {
+		t.Errorf("S3: got %v", err)
+	}
+	blob := &http.Response{StatusCode: http.StatusConflict, Body: http.NoBody}
+	if err := new(Azure).classify(&azcore.ResponseError{ErrorCode: "BlobArchived", StatusCode: blob.StatusCode, RawResponse: blob}); !errors.Is(err, ErrArchived) {
+		t.Errorf("Azure: got %v", err)
+	}
 }

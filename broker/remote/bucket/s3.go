@@ -80,6 +80,8 @@ func (s *S3) classify(err error) error {
 		return ErrNotFound
 	case code == "InvalidRange":
 		return errPastEnd
+	case code == "InvalidObjectState":
+		return fmt.Errorf("%w: %w", ErrArchived, err)
 	case code == "NoSuchBucket":
 		return fmt.Errorf("%w: %w", ErrNoBucket, err)
 	case code == "ExpiredToken", code == "InvalidToken", code == "InvalidTokenId", code == "TokenRefreshRequired",

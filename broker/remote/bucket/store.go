@@ -13,6 +13,7 @@ import (
 var (
 	ErrNotFound = blobstore.ErrNotFound
 	ErrNoBucket = blobstore.ErrNoBucket
+	ErrArchived = blobstore.ErrArchived
 	ErrDenied   = blobstore.ErrDenied
 )
 

@@ -62,7 +62,10 @@ func (c *Catalog) Apply(r Record) error {
 		return nil
 	}
 	to := r.Segment.State
-	switch {
+	switch noticed := c.segments[r.Segment.ID.Notice()]; {
+	case e == nil && noticed != nil && to == DeleteFinished:
+		noticed.condemned = true
+		return nil
 	case e == nil:
 		return fmt.Errorf("remote segment %s of %s is not in the catalog", r.Segment.ID, r.Partition.TopicPartition)
 	case to == e.state:

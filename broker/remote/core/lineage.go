@@ -135,7 +135,7 @@ func (e Extent) complete() bool { return e.End == e.Segment.Last+1 }
 // usable reports whether an extent can stand in for local records. It must be complete, because a new follower starts from the producer snapshot at the
 // end of a remote segment.
 func (l Log) usable(e Extent) bool {
-	return e.complete() && (!l.Defective[e.Segment.ID] || planted.Is(planted.TrustDefectiveCopy))
+	return e.complete() && !e.Segment.Condemned && (!l.Defective[e.Segment.ID] || planted.Is(planted.TrustDefectiveCopy))
 }
 
 // coveredEnd returns the first offset from the given one that has no usable remote copy, or stops at or after limit.

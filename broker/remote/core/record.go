@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 
 	"kvorum/internal/kafka"
+	"kvorum/protocol/owntag"
 	"kvorum/protocol/tagged"
 )
 
@@ -69,10 +70,17 @@ func (s *Segment) appendFields(b []byte) []byte {
 		b = append(kbin.AppendInt64(kbin.AppendInt32(b, int32(e.Epoch)), int64(e.Start)), 0)
 	}
 	b = append(kbin.AppendCompactNullableBytes(kbin.AppendInt32(b, s.Size), s.Custom), byte(s.State))
+	count := len(b)
+	b = append(b, 0)
 	if s.TxnIndexEmpty {
-		return append(b, 1, tagTxnIndexEmpty, 1, 1) // one tagged field, whose value is the single byte "true"
+		b[count]++
+		b = tagged.Append(b, tagTxnIndexEmpty, []byte{1})
 	}
-	return append(b, 0)
+	if s.Condemned {
+		b[count]++
+		b = tagged.Append(b, owntag.Condemned, nil)
+	}
+	return b
 }
 
 // DecodeRecord decodes and validates a record value. The result does not refer to value. Any principal with Write permission on the topic can supply the
@@ -116,6 +124,7 @@ func (s *Segment) readFields(in *kbin.Reader, t RecordType) {
 		if tag == tagTxnIndexEmpty && t == SegmentAdded && len(value.Src) == 1 {
 			s.TxnIndexEmpty = value.Bool()
 		}
+		s.Condemned = s.Condemned || tag == owntag.Condemned
 	})
 }
 

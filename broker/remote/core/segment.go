@@ -20,6 +20,15 @@ type SegmentID kafka.UUID
 // String returns the 22 characters that Apache Kafka prints for the ID.
 func (id SegmentID) String() string { return kafka.UUID(id).String() }
 
+// Notice returns the ID under which a record condemns the segment, and the reverse. That record finishes the deletion of a segment that does not exist,
+// so Apache Kafka and earlier releases drop it.
+func (id SegmentID) Notice() SegmentID {
+	for i := range id {
+		id[i] = ^id[i]
+	}
+	return id
+}
+
 // State is the stage of a remote segment's life cycle. The values are stored in __remote_log_metadata.
 type State int8
 
@@ -49,6 +58,9 @@ type Segment struct {
 	State  State
 	// TxnIndexEmpty is true if the segment is known to contain no abort marker. Apache Kafka 3.9 never sets it.
 	TxnIndexEmpty bool
+	// Condemned is true if a broker may delete the segment at any time, because tiered storage was disabled. The segment stays readable. If tiered storage is
+	// enabled again, no replica gives up its own copy for it. A broker announces that before it confirms the deletion, so every replica knows in time.
+	Condemned bool
 }
 
 // LastEpoch returns the leader epoch of the segment's last record.

@@ -24,7 +24,7 @@ func (l Leader) uploadEnded(s Segment, nowMs int64) bool {
 	return l.Leads && (!slices.Contains(l.KvorumReplicas, s.Broker) && nowMs-s.EventMs >= abandonedAfterMs || planted.Is(planted.DeleteRunningUpload))
 }
 
-// Superseded returns the unfinished and the defective copies that any replica may delete, by ascending start offset. The caller must first verify the
+// Superseded returns the unfinished, defective and condemned copies that any replica may delete, by ascending start offset. The caller must first verify the
 // objects of their Replacements.
 //
 // The record that finishes a copy may still be in flight, and replicas delete their local segments once it has arrived. A defective copy may be readable
@@ -32,7 +32,7 @@ func (l Leader) uploadEnded(s Segment, nowMs int64) bool {
 func (l Leader) Superseded(nowMs int64) []Segment {
 	return l.Catalog.selected(func(s Segment) bool {
 		unfinished := s.State == CopyStarted && l.uploadEnded(s, nowMs)
-		if !unfinished && (s.State != CopyFinished || !l.Log.Defective[s.ID] || !l.Leads || !l.Log.endsWithin(s)) {
+		if !unfinished && (s.State != CopyFinished || !l.Log.Defective[s.ID] && !s.Condemned || !l.Leads || !l.Log.endsWithin(s)) {
 			return false
 		}
 		_, replaced := l.Replacements(s)
@@ -53,6 +53,6 @@ func (l Leader) Replacements(s Segment) ([]Segment, bool) {
 		return nil, false
 	}
 	return l.Catalog.covering(l.Log, from, s.Last+1, func(e Extent) bool {
-		return e.Segment.ID != s.ID && (l.Log.usable(e) || s.State == CopyStarted && !l.Log.Defective[e.Segment.ID])
+		return e.Segment.ID != s.ID && (l.Log.usable(e) || s.State == CopyStarted && !l.Log.Defective[e.Segment.ID] && !e.Segment.Condemned)
 	})
 }

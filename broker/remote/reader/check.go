@@ -7,6 +7,7 @@ import (
 
 	"kvorum/broker/remote/core"
 	"kvorum/broker/remote/object"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 )
 
@@ -14,7 +15,34 @@ import (
 // and bypasses the cache. If it finds a defect and confirm returns true, Problems reports the defect until it is repaired.
 func (r *Reader) Check(ctx context.Context, p core.Partition, s core.Segment, confirm func() bool) error {
 	it := item{key: key{partition: p, id: s.ID, part: objectsPart}, segment: s}
-	err := r.inspect(ctx, it)
+	_, err := r.inspect(ctx, it)
+	return r.recordCheck(it, err, confirm)
+}
+
+// Verify is like Check, but also downloads the indexes and the records of an extent, and verifies their checksums. It calls pace after each chunk.
+func (r *Reader) Verify(ctx context.Context, p core.Partition, e core.Extent, pace func(bytes int) error, confirm func() bool) error {
+	it := item{key: key{partition: p, id: e.Segment.ID, part: contentPart}, segment: e.Segment}
+	return r.recordCheck(it, r.download(ctx, it, e, pace), confirm)
+}
+
+func (r *Reader) download(ctx context.Context, it item, e core.Extent, pace func(bytes int) error) error {
+	m, err := r.inspect(ctx, it)
+	if err != nil {
+		return err
+	}
+	var position int64
+	if e.From > e.Segment.Start {
+		index, err := m.Index(ctx, object.OffsetIndex)
+		if err != nil {
+			return err
+		}
+		position, _ = storage.SearchOffsetIndex(index, e.Segment.Start, e.From) // The index only shortens the download.
+	}
+	return m.VerifyPart(ctx, max(position, 0), e.End, pace)
+}
+
+// recordCheck records the result of a check.
+func (r *Reader) recordCheck(it item, err error, confirm func() bool) error {
 	if err == nil {
 		r.cache.forgetFailure(it.key)
 		return nil
@@ -45,19 +73,19 @@ func (r *Reader) Defective(p core.Partition) map[core.SegmentID]bool {
 }
 
 // inspect opens the manifest of a segment, and reads the last byte of its other two objects.
-func (r *Reader) inspect(ctx context.Context, it item) error {
+func (r *Reader) inspect(ctx context.Context, it item) (*manifest, error) {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
 	it.part = manifestPart
 	loaded, _, err := it.load(ctx, r.config)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	m := loaded.(*manifest)
 	if err := r.readLastByte(ctx, m.location.Key(object.LogObject), m.StoredSize()); err != nil {
-		return err
+		return nil, err
 	}
-	return r.readLastByte(ctx, m.location.Key(object.IndexesObject), m.StoredIndexesSize())
+	return m, r.readLastByte(ctx, m.location.Key(object.IndexesObject), m.StoredIndexesSize())
 }
 
 func (r *Reader) readLastByte(ctx context.Context, objectKey string, size int64) error {

@@ -23,6 +23,7 @@ const (
 	chunkPart                // cached as []byte
 	batchPart                // cached as []byte if it is a fragment; also identifies the failure of a batch
 	objectsPart              // never cached; identifies the failure of Reader.Check
+	contentPart              // never cached; identifies the failure of Reader.Verify, which a successful Check must not end
 )
 
 // key identifies a part of a segment. n is the object.Index of an index, the number of a chunk, or the position of a batch.

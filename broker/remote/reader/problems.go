@@ -39,6 +39,9 @@ var conditions = []condition{
 	{object.ErrCorrupt, problem.RemoteObjectCorrupt, "objects of remote segments are corrupt", restoreRemedy},
 	{object.ErrKey, problem.RemoteKeyMissing, "remote segments cannot be decrypted",
 		"add the original key pair to rsm.config.encryption.key.pairs and restart the broker"},
+	{bucket.ErrArchived, problem.RemoteObjectArchived, "objects of remote segments are archived",
+		"remove the lifecycle rule that archives objects under the cluster's prefix, and move these objects back to a tier that can be read directly " +
+			"(rehydrate them on Azure, or restore and copy them on S3); the broker notices that within a minute"},
 	{bucket.ErrDenied, problem.RemoteReadDenied, "the bucket denies access to remote segments",
 		"check that the broker's credentials are valid and permit reading and listing these objects"},
 }
@@ -112,8 +115,13 @@ func (r *Reader) recheck(ctx context.Context) {
 
 // repeat repeats a failed check or read. The cache records the outcome.
 func (r *Reader) repeat(ctx context.Context, f failure) error {
-	if f.part == objectsPart {
-		return r.Check(ctx, f.partition, f.segment, func() bool { return true })
+	confirmed := func() bool { return true }
+	switch f.part {
+	case objectsPart:
+		return r.Check(ctx, f.partition, f.segment, confirmed)
+	case contentPart:
+		whole := core.Extent{Segment: f.segment, From: f.segment.Start, End: f.segment.Last + 1}
+		return r.Verify(ctx, f.partition, whole, func(int) error { return nil }, confirmed)
 	}
 	return r.blocking(ctx, f.partition, core.Log{}, func(t *task) error { return t.reread(f) })
 }

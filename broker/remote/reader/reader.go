@@ -63,7 +63,7 @@ type Config struct {
 	MaxPending int
 	// QuotaWindow is the period over which the fetch quota is measured. The zero value selects Apache Kafka's default.
 	QuotaWindow quota.Window
-	// Defective records a repeatedly missing or corrupt object as a loss. It returns false if a deletion or a wrong location may explain it. It may be nil.
+	// Defective records a repeatedly missing or corrupt object as a loss. It returns false if the records may not be lost. It may be nil.
 	Defective func(context.Context, core.Partition, core.Segment) bool
 	// Clock and Logger may be nil.
 	Clock  clock.Clock

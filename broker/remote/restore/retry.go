@@ -20,6 +20,7 @@ var retryBackoff = backoff.Schedule{Initial: time.Second, Max: 128 * time.Second
 
 // permanent lists the errors that a retry cannot resolve.
 var permanent = []error{
+	bucket.ErrArchived,
 	bucket.ErrDenied, bucket.ErrNoBucket, bucket.ErrNotFound, backup.ErrKey, backup.ErrCorrupt, object.ErrKey, object.ErrCorrupt, errTooManySegments,
 }
 

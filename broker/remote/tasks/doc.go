@@ -36,15 +36,16 @@
 //  4. Have a controller confirm the broker's metadata. End if the leader epoch or the topic's mode has changed.
 //  5. Drop the part of the selection that is not due under the confirmed metadata, at the time that another node's clock vouches for.
 //  6. If the broker leads, raise the log start offset durably.
-//  7. For each superseded segment, verify the objects of the segments that replace it.
+//  7. For each superseded segment, verify the records of the segments that replace it.
 //  8. Delete one batch of segments.
 //
 // Step 1 alone proves nothing, because the broker may be deposed, its config outdated or its clock wrong. Whatever remains after step 5 was due under
 // a config that was current during step 4. A later config cannot revoke that, so the task may pause for any time from then on. Step 6 precedes step 8,
 // because a crash would otherwise leave a log that starts in a deleted segment.
 //
-// The design has one gap. If tiered storage is enabled again after step 4, replicas can rely on a segment whose deletion is not recorded yet
-// (docs/internals/design/0020-tiered-storage.md).
+// Disabling tiered storage is the exception, because it deletes the copies of retained records, and can be revoked. Step 8 therefore only condemns
+// such a segment, and a later task deletes it. That task's step 4 finds tiered storage still disabled, so any replica that later finds it enabled also
+// finds the segment condemned, and retains its own copy.
 //
 // # Deleting a segment
 //
@@ -61,7 +62,7 @@
 // # Release
 //
 //  1. Find the remote segments that hold the local segments which local retention or a full disk has selected.
-//  2. Verify their objects, oldest first, up to the first failure.
+//  2. Download and verify their records, oldest first, up to the first failure.
 //  3. Delete the local segments that the verified objects cover.
 //
 // Existing objects are not enough, because they outlast the record that starts their deletion. The current catalog is not enough either, because the

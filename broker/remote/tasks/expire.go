@@ -18,7 +18,7 @@ func (p *Partition) expire(ctx context.Context, before State) error {
 	}
 	// The replicas come first, because a wait for them can last for days and must not load the bucket or the controllers.
 	var peers peerStates
-	if before.Leads && (e.Start > before.Layout.Start || len(e.Expired) > 0) {
+	if before.Leads && (e.Start > before.Layout.Start || len(e.Expired)+len(e.Condemned) > 0) {
 		peers = p.queryPeers(ctx)
 		if e = p.recheck(before, peers, e, p.nowMs()); !e.Pending(before.Layout) {
 			return peers.objection(before.Config)
@@ -43,6 +43,9 @@ func (p *Partition) expire(ctx context.Context, before State) error {
 	if err := p.advanceStart(s, e.Start); err != nil {
 		return err
 	}
+	if len(e.Condemned) > 0 {
+		return p.condemn(ctx, e.Condemned[:min(len(e.Condemned), p.DeleteBatch)])
+	}
 	segments, err := p.deletable(ctx, e)
 	switch {
 	case len(segments) > 0:
@@ -56,10 +59,20 @@ func (p *Partition) expire(ctx context.Context, before State) error {
 	return err
 }
 
+// condemn announces the deletion of segments, which a later task carries out.
+func (p *Partition) condemn(ctx context.Context, segments []core.Segment) error {
+	notices := make([]core.Segment, len(segments))
+	for i, segment := range segments {
+		notices[i].ID = segment.ID.Notice()
+	}
+	return p.record(ctx, p.name, core.DeleteFinished, notices...)
+}
+
 // selectExpiry returns what is due for deletion by this broker's own metadata and clock.
 func (p *Partition) selectExpiry(l core.Leader) core.Expiry {
 	e := l.Select(p.nowMs())
 	e.Expired, e.Superseded = p.withoutSpared(p.name, e.Expired), p.withoutSpared(p.name, e.Superseded)
+	e.Condemned = p.withoutSpared(p.name, e.Condemned)
 	return e
 }
 
@@ -95,7 +108,7 @@ func (p *Partition) deletable(ctx context.Context, e core.Expiry) (segments []co
 		if len(segments) >= p.DeleteBatch {
 			break
 		}
-		if err := p.verify(ctx, p.name, e.Replacements[segment.ID]); err != nil {
+		if err := p.verify(ctx, p.name, e.Replacements[segment.ID], segment.Start, segment.Last+1); err != nil {
 			unverified = err
 			continue
 		}

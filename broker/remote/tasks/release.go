@@ -7,15 +7,15 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// release deletes the local segments that local retention or a full disk has selected, as far as their remote copies exist in the bucket. A copy that is
-// missing or truncated becomes a known defect. The replica then retains the records, and the leader uploads them again.
+// release deletes the local segments that local retention or a full disk has selected, as far as their remote copies are intact. A copy that is
+// missing or corrupt becomes a known defect. The replica then retains the records, and the leader uploads them again.
 func (p *Partition) release(ctx context.Context, s State) error {
 	var steps []core.Release
 	selected := s.Log.Tiering().SelectedEnd()
 	p.Catalogs.View(p.name, func(c *core.Catalog) { steps = c.Releases(s.Layout, selected, p.ReleaseBatch) })
 	verified, err := kafka.EpochOffset{Epoch: kafka.NoEpoch}, ErrNoWork
 	for _, step := range steps {
-		if err = p.verify(ctx, p.name, step.Copies); err != nil {
+		if err = p.verify(ctx, p.name, step.Copies, s.Layout.LocalStart(), steps[len(steps)-1].End.Offset); err != nil {
 			break
 		}
 		verified = step.End

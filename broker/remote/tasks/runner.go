@@ -55,8 +55,8 @@ type Bucket interface {
 	// Upload writes the objects of a segment and returns its custom metadata. It sets stalled while it hangs. The error matches object.ErrCorrupt if the
 	// local segment is corrupt.
 	Upload(ctx context.Context, p core.Partition, s core.Segment, files *storage.SealedSegment, stalled *atomic.Bool) (custom []byte, err error)
-	// Verify checks that the objects of a segment exist and are not truncated, and that the broker can decrypt them.
-	Verify(ctx context.Context, p core.Partition, s core.Segment) error
+	// Verify checks that the objects of a segment exist and are not truncated. It downloads the records of the extent, and verifies their checksums.
+	Verify(ctx context.Context, p core.Partition, e core.Extent) error
 	// LeaderEpochs downloads the leader epoch checkpoint of a segment.
 	LeaderEpochs(ctx context.Context, p core.Partition, s core.Segment) ([]byte, error)
 	// Delete deletes the objects of a segment. A missing object is not an error.
@@ -135,10 +135,10 @@ func (r *Runner) record(ctx context.Context, p core.Partition, state core.State,
 	return nil
 }
 
-// verify checks the objects of segments, and stops at the first failure.
-func (r *Runner) verify(ctx context.Context, p core.Partition, segments []core.Segment) error {
+// verify checks the objects of segments, and their records from offset from up to end. It stops at the first failure.
+func (r *Runner) verify(ctx context.Context, p core.Partition, segments []core.Segment, from, end kafka.Offset) error {
 	for _, segment := range segments {
-		if err := r.Bucket.Verify(ctx, p, segment); err != nil {
+		if err := r.Bucket.Verify(ctx, p, core.Extent{Segment: segment, From: max(from, segment.Start), End: min(end, segment.Last+1)}); err != nil {
 			return fmt.Errorf("verify the remote segment at offset %d: %w", segment.Start, err)
 		}
 	}

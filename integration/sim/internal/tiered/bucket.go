@@ -105,7 +105,8 @@ func (b bucketClient) Upload(ctx context.Context, _ core.Partition, s core.Segme
 }
 
 // Verify records the defect that it finds.
-func (b bucketClient) Verify(ctx context.Context, _ core.Partition, s core.Segment) error {
+func (b bucketClient) Verify(ctx context.Context, _ core.Partition, e core.Extent) error {
+	s := e.Segment
 	var exists bool
 	if err := b.w.bucket.request(ctx, func() { exists = b.w.bucket.segments[s.ID].complete() }); err != nil {
 		return err

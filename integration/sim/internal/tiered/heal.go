@@ -118,7 +118,7 @@ func (w *world) skipHole() string {
 	b := w.leader()
 	layout := core.LogOf(b.log.Tiering().Layout())
 	hole, missing := w.metadata.catalog.FirstMissing(layout)
-	explained := w.Count("tiering enabled during a deletion") > 0 || w.Count("unclean election") > 0 && w.Count("tiering disabled") > 0
+	explained := w.Count("unclean election") > 0 && w.Count("tiering disabled") > 0
 	if !missing || !explained || !w.oracle.released(w.oracle.historyOf(b)[hole]) {
 		return ""
 	}

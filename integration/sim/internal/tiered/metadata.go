@@ -57,9 +57,6 @@ func (m *metadataLog) step() {
 		for _, r := range sent.records {
 			err := m.catalog.Apply(r)
 			m.w.Tracef("committed: %s (dropped: %t)", describeSegment(r.Segment), err != nil)
-			if r.Segment.State == core.DeleteStarted {
-				m.w.oracle.deletionStarted(r.Segment)
-			}
 			if err != nil {
 				m.w.Event("record dropped by the catalog")
 			} else if sent.abandoned && r.Segment.State == core.CopyFinished {
@@ -126,7 +123,6 @@ func (b catalogClient) Sync(ctx context.Context, _ core.Partition) error {
 		return errInjected
 	}
 	t.pause()
-	t.enablings = b.w.Count("tiering enabled")
 	return nil
 }
 

@@ -44,23 +44,6 @@ type oracle struct {
 	// committedEnd is the highest high watermark since uncleanEpoch, the epoch of the last unclean election.
 	committedEnd kafka.Offset
 	uncleanEpoch kafka.LeaderEpoch
-	// discards holds the segments that a broker has decided to delete because tiered storage was disabled.
-	discards map[core.SegmentID]discard
-}
-
-// discard is the leader epoch of such a decision, and the number of times that tiered storage had been enabled again by then.
-type discard struct {
-	epoch     kafka.LeaderEpoch
-	enablings int
-}
-
-// deletionStarted excuses the one loss that the design cannot prevent. The records in __remote_log_metadata are not fenced, so a deletion that was
-// confirmed while tiered storage was disabled can be committed after it was enabled again, and after the replicas have relied on the segment.
-func (o *oracle) deletionStarted(s core.Segment) {
-	if d, ok := o.discards[s.ID]; ok && o.w.Count("tiering enabled") > d.enablings {
-		o.w.Event("tiering enabled during a deletion")
-		o.release(d.epoch, s.Last+1)
-	}
 }
 
 // policyOf returns the retention that applies to a broker's log.

@@ -129,7 +129,6 @@ func (b *broker) observeExpiry(t *task, s core.Segment) {
 	switch listed, ok := b.catalog.Segment(s.ID); {
 	case tasks.ModeOf(im.config) == core.Discarding:
 		w.Event("segments discarded")
-		w.oracle.discards[s.ID] = discard{im.epoch, t.enablings}
 	case im.leader == b.id && w.controller.image.leader != b.id:
 		w.Event("deposed leader expired segments")
 	case !ok || s.Last < b.log.LogStart():

@@ -34,9 +34,7 @@ type task struct {
 	resumeAt int
 	ctx      context.Context
 	cancel   context.CancelFunc
-	// enablings is how often tiered storage had been enabled again when the task read the catalog to its end. confirmed is the image that a controller
-	// has confirmed for the task, or nil.
-	enablings int
+	// confirmed is the image that a controller has confirmed for the task, or nil.
 	confirmed *image
 	// verified lists the segments whose objects the task has found in the bucket.
 	verified []core.SegmentID

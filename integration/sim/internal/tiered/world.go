@@ -3,7 +3,6 @@ package tiered
 import (
 	"math/rand/v2"
 
-	"kvorum/broker/remote/core"
 	"kvorum/integration/sim/internal/fault"
 	"kvorum/integration/sim/internal/sched"
 	"kvorum/internal/kafka"
@@ -50,7 +49,7 @@ func Run(s *sched.Scheduler, plan fault.Plan, faults *fault.Queue) {
 }
 
 func (w *world) begin() {
-	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w, discards: map[core.SegmentID]discard{}}
+	w.metadata, w.bucket, w.oracle = metadataLog{w: w}, newBucket(w), oracle{w: w}
 	w.segmentIDs = rand.NewChaCha8([32]byte{byte(w.Seed)})
 	w.controller = controller{w: w, image: image{epoch: kafka.NoEpoch}}
 	w.controller.configure(w.randomConfig())
