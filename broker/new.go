@@ -135,7 +135,6 @@ func (b *Broker) assemble(ctx context.Context) error {
 		return err
 	}
 	b.openServices()
-	b.strays = b.newStrayCollector()
 	b.tuneTiering(b.layers.Load().Running())
 	owner.Partitions = b.replicas
 	if err := b.bind(ctx); err != nil {

@@ -65,6 +65,13 @@ func (b *Broker) newBackup(segments object.Options) (*backup.Service, error) {
 			_, err := b.confirmMetadata(ctx)
 			return err
 		},
+		Unencrypted: func() config.Choice { return config.RemoteTuningOf(b.layers.Load().Running()).UnencryptedBackup },
+		Purged: func() (ids []kafka.TopicID) {
+			for _, p := range b.dirs.Retained.Purges() {
+				ids = append(ids, p.TopicID)
+			}
+			return ids
+		},
 		TopicConfig: func(topic string) storage.LogConfig { return b.replicas.TopicConfig(topic) },
 	}
 	switch {
@@ -77,6 +84,16 @@ func (b *Broker) newBackup(segments object.Options) (*backup.Service, error) {
 		cfg.SecretsKey = &cfg.DataKey.PublicKey
 	}
 	return backup.New(cfg), nil
+}
+
+// recordsDeleted makes the backup report the new log start offset of a topic, if a restore would use its records.
+func (b *Broker) recordsDeleted(topic string) {
+	if b.backup == nil {
+		return
+	}
+	if c := b.replicas.TopicConfig(topic); c.Tiered || c.Compact {
+		b.backup.Hasten()
+	}
 }
 
 // ledPartitions returns the open partitions that the broker leads.

@@ -136,10 +136,12 @@ func (b *Broker) openServices() {
 	b.mirrorSync = b.newMirrorSync()
 	b.redirector = b.newRedirector()
 	b.scrubber = b.newScrubber()
+	b.strays = b.newStrayCollector()
 	b.handlers = handler.New(handler.Config{
 		Self: self, ClusterID: b.cfg.ClusterID, BrokerEpoch: b.registrar.Epoch, Broker: own,
 		Image: b.visible.Load, Layers: func() config.Layers { return *b.layers.Load() },
 		Replicas: b.replicas, LogDirs: b.dirs, Retained: retainedTopics{b.dirs.Retained, b.remote, b.backup},
+		Eraser: b.strays, RecordsDeleted: b.recordsDeleted,
 		Groups: b.groups, Transactions: b.transactions, Streams: b.groups,
 		ShareGroups: b.groups, ShareStates: b.shareStates, ShareSummaries: b.persister, EndOffsets: b.endOffsets,
 		Shares: b.shares, ShareSessions: b.shareSessions, Controllers: b.forwarding,

@@ -198,6 +198,6 @@ func (r retainedTopics) Purge(p logdirs.PurgedTopic) {
 		r.remote.Purge(p.TopicID)
 	}
 	if r.backup != nil {
-		r.backup.Purge(p.TopicID)
+		r.backup.Hasten()
 	}
 }

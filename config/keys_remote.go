@@ -24,8 +24,11 @@ var remoteKeys = table(ScopeNode, []Key{
 	{Name: "kvorum.remote.backup.interval.ms", Type: Long, Default: is("300000"), Valid: atLeast(0), Effect: OnBroker,
 		Doc: "Interval at which the metadata, group offsets and compacted topics are backed up to the remote store. 0 disables the backup."},
 	{Name: "kvorum.remote.backup.public.key.file", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,
-		Doc: "PEM file with the RSA public key that encrypts secrets in the backup. The default is the key pair of encrypted segments. Without a key, " +
-			"secrets are omitted."},
+		Doc: "PEM file with the RSA public key that encrypts the records and secrets in the backup. The default is the key pair of encrypted segments. " +
+			"Without a key, secrets are omitted."},
+	{Name: UnencryptedBackupKey, Type: Boolean, Default: unset, Scopes: clusterWide, Effect: OnBroker,
+		Doc: "Whether compacted topics are backed up unencrypted if there is no key. false also deletes their unencrypted backups. If it is not set, " +
+			"only a cluster that already has such backups continues them."},
 	{Name: "remote.log.storage.system.enable", Type: Boolean, Default: is("false"), Effect: OnController,
 		Doc: "Enables tiered storage. Set it on the brokers and on the controllers, which validate topic configs but never access the store."},
 	{Name: "remote.log.storage.manager.class.name", Type: String, Default: unset, Valid: nonEmpty{}, Effect: OnBroker,

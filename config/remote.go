@@ -62,6 +62,31 @@ type RemoteTuning struct {
 	DeleteInherited bool
 	// AcceptIncompleteCatalog makes brokers treat the catalog of remote segments as complete although records are missing.
 	AcceptIncompleteCatalog bool
+	// UnencryptedBackup is the value of UnencryptedBackupKey.
+	UnencryptedBackup Choice
+}
+
+// UnencryptedBackupKey is the config with which an operator allows or forbids the backup of records without a key.
+const UnencryptedBackupKey = "kvorum.remote.backup.unencrypted.enable"
+
+// Choice is the value of a boolean config that has no default.
+type Choice uint8
+
+// The values of a Choice.
+const (
+	Undecided Choice = iota
+	Allowed
+	Forbidden
+)
+
+func (l Layers) choice(name string) Choice {
+	switch _, _, set := l.text(name); {
+	case !set:
+		return Undecided
+	case l.flag(name):
+		return Allowed
+	}
+	return Forbidden
 }
 
 const (
@@ -94,5 +119,6 @@ func (l Layers) remoteTuning() RemoteTuning {
 		FollowerFromLastTiered:  l.flag(lastTieredKey),
 		DeleteInherited:         l.flag("kvorum.remote.storage.delete.inherited"),
 		AcceptIncompleteCatalog: l.flag("kvorum.remote.metadata.accept.incomplete"),
+		UnencryptedBackup:       l.choice(UnencryptedBackupKey),
 	}
 }

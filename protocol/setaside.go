@@ -19,14 +19,15 @@ const (
 	PrepareAdoption SetAsideAction = "prepare-adoption"
 	// ListPurgedTopics returns the broker's purges as a JSON list of logdirs.PurgedTopic. A broker that may have missed a purge sends it.
 	ListPurgedTopics SetAsideAction = "list-purged-topics"
-	// DescribeProofs returns the LogProofs of a replica. A broker that has a stray log of the partition sends it.
+	// DescribeProofs returns the LogProofs of a replica. A broker that has a stray log or set-aside records of the partition sends it.
 	DescribeProofs SetAsideAction = "describe-proofs"
 )
 
 // LogProofs is what a replica can prove about the records before its log start offset. The zero value proves nothing.
 type LogProofs struct {
-	// Requested is the offset below which an explicit request has deleted the records.
-	Requested kafka.Offset `json:"requested"`
+	// Requested is the offset below which an explicit request has deleted the records of the leader epochs up to RequestedEpoch.
+	Requested      kafka.Offset      `json:"requested"`
+	RequestedEpoch kafka.LeaderEpoch `json:"requested_epoch,omitempty"`
 	// Size is the size of the local records from the log start offset on.
 	Size int64 `json:"size"`
 }

@@ -52,8 +52,8 @@ func Export(ctx context.Context, c connection.Cluster, a Entry, each func(*kgo.F
 			return fmt.Errorf("decode the batch at offset %d: %w", v.BaseOffset(), p.Err)
 		}
 		for _, r := range p.Records {
-			if a.Stray != nil && r.Offset < int64(a.StartOffset) {
-				continue // DeleteRecords has deleted the record, although its segment remains.
+			if r.Offset < int64(a.StartOffset) {
+				continue // DeleteRecords has deleted the record, although its batch or segment remains.
 			}
 			if err := each(&p, r); err != nil {
 				return err

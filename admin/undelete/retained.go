@@ -15,6 +15,7 @@ import (
 	"kvorum/admin/advice"
 	"kvorum/admin/internal/conn"
 	"kvorum/admin/internal/topicpart"
+	"kvorum/admin/setaside"
 	"kvorum/broker/deletion"
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/internal/kafka"
@@ -85,6 +86,9 @@ func queryRetained(ctx context.Context, a conn.Access, q protocol.DeletedTopicsQ
 			k.addresses = append(k.addresses, kafka.HostPort(b.Host, uint16(b.Port)))
 			k.responded = append(k.responded, kafka.BrokerID(b.NodeID))
 			k.add(kafka.BrokerID(b.NodeID), retained[i])
+			if b.IsFenced {
+				k.fenced = append(k.fenced, b.NodeID)
+			}
 		} else if !errors.Is(failed[i], errRetainsNothing) {
 			k.unknown = append(k.unknown, b.NodeID)
 		}
@@ -146,13 +150,24 @@ func (k *retainedTopics) incomplete() error {
 	return advice.Errorf(advice.ShowHealth, "broker %s did not report its retained topics", topicpart.IDList(k.unknown))
 }
 
-// couldMissTopicLike reports whether a topic on as many brokers as t could be entirely on the brokers that did not respond.
-func (k *retainedTopics) couldMissTopicLike(t *DeletedTopic) bool {
-	brokers := map[kafka.BrokerID]bool{}
-	for _, l := range slices.Concat(t.logs...) {
-		for _, id := range l.Replicas {
-			brokers[id] = true
+// checkNameIsUnique returns an error unless t is certain to be the only deleted topic with its name. A topic can have all of its logs on a single broker.
+func (k *retainedTopics) checkNameIsUnique(ctx context.Context, t *DeletedTopic) error {
+	if err := k.incomplete(); err != nil {
+		return err
+	}
+	if len(k.fenced) > 0 {
+		return advice.Errorf(advice.ShowHealth, "broker %s is fenced, and may not know of all deletions", topicpart.IDList(k.fenced))
+	}
+	c, err := conn.Connect(ctx, k.access)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	strays, err := setaside.ListStrays(ctx, c) // A broker that was down during a deletion lists the logs as strays at first.
+	for _, s := range strays.Copies {
+		if s.Topic == t.Name && s.TopicID != t.ID {
+			return fmt.Errorf("broker %d has a stray log of another topic with that name", s.Broker)
 		}
 	}
-	return len(k.unknown) >= max(len(brokers), 1)
+	return err
 }

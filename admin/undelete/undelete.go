@@ -59,6 +59,7 @@ type retainedTopics struct {
 	addresses  []string // addresses of the kvorum brokers that responded
 	responded  []kafka.BrokerID
 	unknown    []int32 // the brokers that did not respond, and may retain more
+	fenced     []int32 // the brokers that responded, but may have outdated metadata
 	topics     []*DeletedTopic
 }
 
@@ -80,8 +81,10 @@ func PlanPurge(ctx context.Context, access connection.Access, nameOrID string) (
 		return nil, err
 	}
 	t, err := k.find(nameOrID)
-	if err == nil && t.ID.String() != nameOrID && k.couldMissTopicLike(t) {
-		return nil, fmt.Errorf("specify the topic ID (%s), because more than one deleted topic may be named %s: %w", t.ID, nameOrID, k.incomplete())
+	if err == nil && t.ID.String() != nameOrID {
+		if err := k.checkNameIsUnique(ctx, t); err != nil {
+			return nil, fmt.Errorf("specify the topic ID (%s), because more than one deleted topic may be named %s: %w", t.ID, nameOrID, err)
+		}
 	}
 	if id, invalid := kafka.ParseUUID(nameOrID); err != nil && invalid == nil {
 		t, err = unlistedTopic(ctx, a, id)

@@ -39,6 +39,9 @@ func (h *Handlers) deleteRecords(ctx context.Context, c *call, req *kmsg.DeleteR
 	results := h.cfg.Replicas.DeleteRecords(ctx, timeout, in, nil)
 	endWait()
 	for i, r := range results {
+		if h.cfg.RecordsDeleted != nil && (i == 0 || in[i].Topic != in[i-1].Topic) { // A request that timed out has deleted the records too.
+			h.cfg.RecordsDeleted(in[i].Topic)
+		}
 		at[i].ErrorCode, at[i].LowWatermark = int16(errcode.CodeOf(r.Err)), int64(r.LowWatermark)
 	}
 	return res

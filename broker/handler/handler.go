@@ -57,8 +57,11 @@ type Config struct {
 	Scheduler *background.Scheduler
 	LogDirs   *logdirs.Dirs
 	Retained  RetainedTopics
-	Groups    Groups
-	Streams   StreamsGroups
+	// Eraser applies deletions to set-aside records and strays, and RecordsDeleted is called for each topic of a DeleteRecords request. Both may be nil.
+	Eraser         Eraser
+	RecordsDeleted func(topic string)
+	Groups         Groups
+	Streams        StreamsGroups
 	// ShareGroups coordinates share groups on this broker. Their progress is stored by the share coordinators. ShareStates is this broker's share
 	// coordinator, and ShareSummaries queries the share coordinators of all brokers.
 	ShareGroups    ShareGroups

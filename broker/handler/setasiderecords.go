@@ -3,6 +3,7 @@ package handler
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -18,9 +19,18 @@ import (
 // maxSetAsideRead limits the memory that one read of set-aside records takes, in bytes.
 const maxSetAsideRead = 4 << 20
 
+// Eraser applies purges and DeleteRecords requests to the records that the broker keeps outside its replicas. It is implemented by strays.Collector.
+type Eraser interface {
+	// Purged reports whether all of a topic's records are about to be removed.
+	Purged(kafka.TopicID) bool
+	// EraseKnown applies the requests that the broker's own replicas know. Erase also asks the partition's leader, for one copy or stray.
+	EraseKnown() error
+	Erase(context.Context, storage.SetAside) error
+}
+
 // setAsideRecords handles a kvorum-specific request. It lists, reads or deletes the records that this broker set aside before truncating them,
 // and its stray logs.
-func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
+func (h *Handlers) setAsideRecords(ctx context.Context, c *call, req *protocol.DocumentRequest) kmsg.Response {
 	var q protocol.SetAsideQuery
 	store := h.cfg.Replicas.TruncationGuard()
 	res := req.ResponseKind().(*protocol.DocumentResponse)
@@ -30,9 +40,9 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 	var err error
 	switch {
 	case q.Action == protocol.ListSetAside && req.Subject == "":
-		res.Document, err = c.listSetAside(store.List())
+		res.Document, err = c.listSetAside(store.List)
 	case q.Action == protocol.ListStrays && req.Subject == "":
-		res.Document, err = c.listSetAside(h.cfg.LogDirs.Strays.Inspect())
+		res.Document, err = c.listSetAside(h.cfg.LogDirs.Strays.Inspect)
 	case q.Action == protocol.ListPurgedTopics && req.Subject == "":
 		c.AuditOnlyIfDenied()
 		if err = errcode.ClusterAuthorizationFailed.Err(); c.mayReplicate() {
@@ -49,6 +59,9 @@ func (h *Handlers) setAsideRecords(_ context.Context, c *call, req *protocol.Doc
 		c.AuditAs(protocol.AuditDenials, listener.AuditResource{Type: "set-aside-records", Name: q.ID})
 		err = c.withSetAside(q.ID, kmsg.ACLOperationRead, func(a storage.SetAside) (err error) {
 			c.AuditAs(protocol.AuditRead, listener.AuditResource{Type: "topic", Name: a.Topic, Detail: "set-aside records " + q.ID})
+			if err := c.checkNotErased(ctx, a, q.Position); err != nil {
+				return err
+			}
 			read := store.Read
 			if a.Stray != nil {
 				read = h.cfg.LogDirs.Strays.Read
@@ -79,7 +92,8 @@ func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs 
 	if err != nil || p.Log() == nil {
 		return proofs
 	}
-	proofs.Requested = p.Log().Deletions().Note().Requested.Offset
+	requested := p.Log().Deletions().Note().Requested
+	proofs.Requested, proofs.RequestedEpoch = requested.Offset, requested.Epoch
 	if size, err := p.Log().VisibleSize(); err == nil {
 		proofs.Size = size
 	}
@@ -87,10 +101,44 @@ func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs 
 }
 
 // listSetAside returns the entries that the principal may describe, as JSON.
-func (c *call) listSetAside(entries []storage.SetAside) ([]byte, error) {
+func (c *call) listSetAside(list func() []storage.SetAside) ([]byte, error) {
 	c.AuditOnlyIfDenied()
+	if c.cfg.Eraser != nil {
+		_ = c.cfg.Eraser.EraseKnown() // A read repeats this, and reports the error.
+	}
 	all := c.mayCluster(kmsg.ACLOperationDescribe)
-	return json.Marshal(slices.DeleteFunc(entries, func(a storage.SetAside) bool { return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic) }))
+	return json.Marshal(slices.DeleteFunc(list(), func(a storage.SetAside) bool {
+		return !all && !c.mayTopic(kmsg.ACLOperationDescribe, a.Topic) || c.cfg.Eraser != nil && c.cfg.Eraser.Purged(a.TopicID)
+	}))
+}
+
+var errErased = errors.New("some or all of these records have been deleted or purged: list them again")
+
+// checkNotErased fails if an entry that is read at a position has lost records since the client listed it. Only the first read of an export
+// checks for DeleteRecords requests, because that may need the partition's leader.
+func (c *call) checkNotErased(ctx context.Context, a storage.SetAside, position int64) error {
+	switch {
+	case c.cfg.Eraser == nil:
+		return nil
+	case c.cfg.Eraser.Purged(a.TopicID):
+		return errErased
+	case position > 0:
+		return nil
+	}
+	if err := c.cfg.Eraser.Erase(ctx, a); err != nil {
+		return err
+	}
+	if now, found := c.findSetAside(a.ID); !found || now.StartOffset != a.StartOffset {
+		return errErased
+	}
+	return nil
+}
+
+func (c *call) findSetAside(id string) (storage.SetAside, bool) {
+	if a, found := c.cfg.Replicas.TruncationGuard().Find(id); found {
+		return a, true
+	}
+	return c.cfg.LogDirs.Strays.Find(id)
 }
 
 func (c *call) deleteSetAside(a storage.SetAside) error {
@@ -124,10 +172,7 @@ func (c *call) prepareAdoption(topic string, ids []string) error {
 
 // withSetAside calls use for a copy or a stray log if the principal is authorized for an operation on the copy's topic.
 func (c *call) withSetAside(id string, operation kmsg.ACLOperation, use func(storage.SetAside) error) error {
-	a, found := c.cfg.Replicas.TruncationGuard().Find(id)
-	if !found {
-		a, found = c.cfg.LogDirs.Strays.Find(id)
-	}
+	a, found := c.findSetAside(id)
 	if !found {
 		return errcode.New(errcode.ResourceNotFound, "the broker has no set-aside records with ID %q", id)
 	}

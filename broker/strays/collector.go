@@ -1,4 +1,5 @@
-// Package strays removes the logs that a broker should have deleted while it was down, and reports the ones that it keeps.
+// Package strays removes the logs that a broker should have deleted while it was down, and reports the ones that it keeps. It also applies purges and
+// DeleteRecords requests to those logs and to set-aside records.
 //
 // Package replica renames every log that the metadata does not account for to a stray. The Collector looks for proof that a stray is obsolete: the
 // record that deleted its topic, or a leader that has committed all of its records. The rules are in package deletion.
@@ -10,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"kvorum/broker/deletion"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/logdirs"
+	"kvorum/broker/storage/setaside"
 	"kvorum/internal/backoff"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
@@ -36,6 +39,10 @@ const (
 type Config struct {
 	Self kafka.BrokerID
 	Dirs *logdirs.Dirs
+	// SetAside holds the records that replicas have truncated. Requested returns the proof of the DeleteRecords requests that a replica of this broker has
+	// applied, and false if there is no such replica.
+	SetAside  *setaside.Store
+	Requested func(kafka.TopicPartition, kafka.TopicID) (deletion.Proof, bool)
 	// RestoreWindow is kvorum.topic.restore.window.ms.
 	RestoreWindow time.Duration
 	// Image returns the image that the broker has applied. WithImage calls a function with that image, and applies no other image in the meantime.
@@ -57,6 +64,9 @@ type Collector struct {
 	cfg       Config
 	deletions deletions
 	purges    purges
+	// leadersDue is the time of the next query for the leaders' DeleteRecords requests. erasing is held while one is applied, also outside Run.
+	leadersDue time.Time
+	erasing    sync.Mutex
 	// prefixes has the strays whose first records the leader lacks, by ID. Run replaces the map, and Problems reads it.
 	prefixes atomic.Pointer[map[string]measuredPrefix]
 }
@@ -89,7 +99,11 @@ func (c *Collector) Run(ctx context.Context) {
 
 func (c *Collector) pass(ctx context.Context) error {
 	strays := slices.DeleteFunc(c.cfg.Dirs.Strays.Inspect(), func(a storage.SetAside) bool { return a.TopicID.IsZero() })
-	return errors.Join(c.collectDeleted(ctx, strays), c.collectSuperseded(ctx, strays), c.releaseHolds(ctx), c.forgetPurges(ctx))
+	err := c.collectDeleted(ctx, strays)
+	if err == nil { // Otherwise it is unknown which strays belong to a later deletion than the purge.
+		err = c.erasePurged(ctx)
+	}
+	return errors.Join(err, c.collectSuperseded(ctx, strays), c.eraseRequested(ctx), c.releaseHolds(ctx), c.forgetPurges(ctx))
 }
 
 // confirmed calls act with an image that has everything that the controllers had committed before the call, and with the confirmed time. It does nothing

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"kvorum/broker/deletion"
+	"kvorum/broker/storage"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol"
@@ -49,7 +50,7 @@ func (c *Collector) measurePrefix(ctx context.Context, s *candidate) (_ measured
 	policy, nowMs := c.cfg.Retention(s.name.Topic), time.Now().UnixMilli()
 	if !m.Expired(policy, nowMs) {
 		var proofs protocol.LogProofs
-		proofs, err = c.leaderProofs(ctx, s)
+		proofs, err = c.leaderProofs(ctx, s.state.Leader, s.SetAside)
 		m.LaterBytes, m.Requested = max(m.LaterBytes, proofs.Size), proofs.Requested >= m.end
 	}
 	if m.expired = m.Expired(policy, nowMs); !m.expired && !known {
@@ -69,10 +70,10 @@ func (c *Collector) prefixOf(id string) (m measuredPrefix, found bool) {
 
 // leaderProofs returns the proofs of the leader's log, or none if the leader runs Apache Kafka. The log start offset of such a leader must not
 // count as a request, because a downgrade would then remove the strays that have the last copy of a prefix.
-func (c *Collector) leaderProofs(ctx context.Context, s *candidate) (proofs protocol.LogProofs, _ error) {
-	if b := c.cfg.Image().Broker(s.state.Leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
+func (c *Collector) leaderProofs(ctx context.Context, leader kafka.BrokerID, s storage.SetAside) (proofs protocol.LogProofs, _ error) {
+	if b := c.cfg.Image().Broker(leader); b == nil || !image.HasFeature(b.Features, image.FeatureLogRecovery) {
 		return proofs, nil
 	}
-	err := c.query(ctx, s.state.Leader, protocol.SetAsideQuery{Action: protocol.DescribeProofs, TopicID: s.TopicID, Partition: s.Partition}, &proofs)
+	err := c.query(ctx, leader, protocol.SetAsideQuery{Action: protocol.DescribeProofs, TopicID: s.TopicID, Partition: s.Partition}, &proofs)
 	return proofs, err
 }

@@ -31,12 +31,14 @@ type purges struct {
 	asked map[kafka.TopicID]bool
 }
 
-// learnPurges applies the purges of other brokers. A purge only shortens the restore window of a deletion that this broker has seen itself, and that
-// the purge was made for. An outdated peer therefore cannot remove the records of a live topic or of a later deletion.
+// learnPurges applies the purges of other brokers. A purge only shortens the restore window of the deletion that it was made for, and
+// has no effect on a topic in the metadata. An outdated peer therefore cannot remove the records of a live topic or of a later deletion.
 func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 	deleted, urgent := map[kafka.TopicID]bool{}, map[kafka.TopicID]bool{}
-	for id := range c.deletions.found {
-		deleted[id], urgent[id] = true, true
+	for _, a := range c.kept() {
+		if im.Topic(a.TopicID) == nil {
+			deleted[a.TopicID], urgent[a.TopicID] = true, true
+		}
 	}
 	for _, k := range c.cfg.Dirs.Retained.List() {
 		deleted[k.TopicID] = true

@@ -93,6 +93,8 @@ var catalog = map[Kind]entry{
 	RemoteCatalogAtRisk:      warns("docs/operate/runbooks.md#remote-catalog-at-risk"),
 	BackupFailed:             warns("docs/operate/runbooks.md#failed-backup"),
 	BackupStale:              warns("docs/operate/runbooks.md#failed-backup"),
+	BackupUnencrypted:        warns("docs/operate/cluster-restore.md#encryption-key"),
+	BackupIncomplete:         warns("docs/operate/cluster-restore.md#encryption-key"),
 	BucketPrefixShared:       fails("docs/operate/runbooks.md#shared-bucket-prefix"),
 
 	// Mirrors

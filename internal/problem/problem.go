@@ -102,6 +102,10 @@ const (
 	BackupFailed Kind = "backup-failed"
 	// BackupStale is a broker that has not completed a backup to the bucket for several intervals.
 	BackupStale Kind = "backup-stale"
+	// BackupUnencrypted is a cluster that continues to back up compacted topics without a key, although no operator has chosen that.
+	BackupUnencrypted Kind = "backup-unencrypted"
+	// BackupIncomplete is a backup that omits records or secrets, because there is no key to encrypt them with.
+	BackupIncomplete Kind = "backup-incomplete"
 	// BucketPrefixShared is a cluster whose prefix in the bucket another running cluster also writes to.
 	BucketPrefixShared Kind = "bucket-prefix-shared"
 	// MirrorDiverged is a mirrored partition with records that the source no longer has.

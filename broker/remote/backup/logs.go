@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,18 +22,26 @@ var errCompacted = errors.New("the log was compacted beyond the previous backup"
 
 // logWriter uploads the compacted partitions that the broker leads. One loop owns it.
 type logWriter struct {
-	cfg     *Config
-	objects Objects
-	backups map[format.Key]*logBackup
+	cfg *Config
+	// chunks is like objects, but encrypts with any key that the broker has.
+	objects, chunks Objects
+	backups         map[format.Key]*logBackup
+	covered         func(coverage)
+	// continues is whether the bucket had unencrypted records when the operator's choice was found to be open, or nil before that. withdrawn has the
+	// partitions whose unencrypted backups are known to be gone.
+	continues *bool
+	withdrawn map[format.Key]bool
 }
 
 // logBackup is the backup of one partition in one leader epoch.
 type logBackup struct {
-	objects  Objects
-	throttle func(ctx context.Context, bytes int) error
-	epoch    kafka.LeaderEpoch
+	objects, chunks Objects
+	throttle        func(ctx context.Context, bytes int) error
+	epoch           kafka.LeaderEpoch
 	// generations holds the retained generations that this broker has written, latest first.
 	generations []*format.Generation
+	// sole is true if no earlier generation may remain as a fallback, because it may have deleted or unencrypted records.
+	sole bool
 	// serial is the highest serial number that has been used.
 	serial int64
 	// currentAt is the last time at which the backup had every committed record. It has a monotonic reading, so a step of the clock does not change its age.
@@ -45,15 +54,21 @@ func (w *logWriter) round(ctx context.Context) error {
 	before := w.backups
 	w.backups = map[format.Key]*logBackup{}
 	var first error
+	var uncovered coverage
+	defer func() { w.covered(uncovered) }()
 	for _, l := range w.cfg.Led() {
 		began := time.Now()
 		p, leads := l.position(began)
 		if !leads || p.End == 0 || !format.HasGenerations(l.Log.Partition().Topic, l.Log.Config().Compact) {
 			continue
 		}
+		if admitted, err := w.admit(ctx, l.Log.Partition(), p.Key, &uncovered); !admitted {
+			first = cmp.Or(first, err)
+			continue
+		}
 		b := before[p.Key]
 		if b == nil || b.epoch != p.Epoch {
-			b = &logBackup{objects: w.objects, throttle: w.cfg.Throttle, epoch: p.Epoch}
+			b = &logBackup{objects: w.objects, chunks: w.chunks, throttle: w.cfg.Throttle, epoch: p.Epoch}
 		}
 		w.backups[p.Key] = b
 		if err := b.updateWhileLeading(ctx, l, p, began); err != nil && first == nil {
@@ -109,9 +124,22 @@ func (b *logBackup) update(ctx context.Context, l Led, p format.Position) error 
 		if err != nil {
 			return err
 		}
-		b.generations = append([]*format.Generation{g}, b.generations[:min(len(b.generations), format.KeptGenerations-1)]...)
+		b.retain(g)
 	}
 	return nil
+}
+
+// retain makes g the latest generation. The next round prunes the others.
+func (b *logBackup) retain(g *format.Generation) {
+	if len(b.generations) == 0 { // Nothing is known about the generations of earlier leaders and processes.
+		b.sole = g.Start > 0 || b.chunks.EncryptWith != nil
+	} else {
+		b.sole = g.Start > b.generations[0].Start
+	}
+	if b.sole {
+		b.generations = nil
+	}
+	b.generations = append([]*format.Generation{g}, b.generations[:min(len(b.generations), format.KeptGenerations-1)]...)
 }
 
 // prune deletes the obsolete objects, and reports whether the latest generation is complete in the bucket.
@@ -126,7 +154,7 @@ func (b *logBackup) prune(ctx context.Context, p format.Position) (complete bool
 	if len(b.generations) > 0 && !b.generations[0].CompleteIn(listed) {
 		b.generations = nil
 	}
-	for _, o := range format.Obsolete(listed, p, b.generations) {
+	for _, o := range format.Obsolete(listed, p, b.generations, b.sole) {
 		if err := b.objects.Delete(ctx, o.Name()); err != nil {
 			return false, err
 		}
@@ -150,6 +178,11 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decide
 	if base != nil && base.End > p.Start {
 		g.End, g.FullAtMs = base.End, base.FullAtMs
 		g.Chunks = slices.DeleteFunc(slices.Clone(base.Chunks), func(c format.Chunk) bool { return c.End <= p.Start })
+		if base.Start < p.Start && g.Chunks[0].Base < p.Start && l.Log.LogStart() <= p.Start {
+			if err := b.replaceFirstChunk(ctx, l, g); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if start := l.Log.LogStart(); g.End < start {
 		return nil, fmt.Errorf("the log lacks offsets %d to %d, and the backup may have the only copy of them; if they are not needed, delete them with "+
@@ -184,6 +217,20 @@ func (b *logBackup) upload(ctx context.Context, l Led, p format.Position, decide
 	return g, b.objects.PutDocument(ctx, g.Object().Name(), g)
 }
 
+// replaceFirstChunk uploads the first chunk of g again, without the batches before g.Start.
+func (b *logBackup) replaceFirstChunk(ctx context.Context, l Led, g *format.Generation) error {
+	head := &format.Generation{Position: g.Position}
+	head.End = g.Start
+	if _, err := b.uploadChunks(ctx, l, head, g.Chunks[0].End); err != nil {
+		return err
+	}
+	if len(g.Chunks) == 1 {
+		g.End = head.End // Compaction may have removed the chunk's last batches.
+	}
+	g.Chunks = slices.Concat(head.Chunks, g.Chunks[1:])
+	return nil
+}
+
 // uploadChunks adds the batches from g.End up to target to g. It reports whether compaction has removed any record in that range.
 func (b *logBackup) uploadChunks(ctx context.Context, l Led, g *format.Generation, target kafka.Offset) (gaps bool, err error) {
 	var data []byte
@@ -200,7 +247,7 @@ func (b *logBackup) uploadChunks(ctx context.Context, l Led, g *format.Generatio
 			return false, err
 		}
 		c.Serial, c.Bytes = b.nextSerial(), len(data)
-		if err := b.objects.Put(ctx, g.ChunkObject(c).Name(), data, format.MaxObjectBytes); err != nil {
+		if err := b.chunks.Put(ctx, g.ChunkObject(c).Name(), data, format.MaxObjectBytes); err != nil {
 			return false, err
 		}
 		gaps = gaps || records < int64(c.End-g.End)

@@ -53,6 +53,8 @@ type metadataWriter struct {
 	digest [sha256.Size]byte
 	// firstHeartbeat and sweptAt are the bucket's times of this broker's first heartbeat and latest sweep.
 	firstHeartbeat, sweptAt time.Time
+	// purged counts the rounds that have removed the backup of each purged topic.
+	purged map[kafka.TopicID]int
 	// unknown lists the topics that are reported to unknownTopics.
 	unknown []kafka.TopicID
 }
@@ -66,6 +68,9 @@ func (w *metadataWriter) round(ctx context.Context) (err error) {
 		}
 	}
 	if err := w.report(ctx, im); err != nil {
+		return err
+	}
+	if err := w.removePurged(ctx); err != nil {
 		return err
 	}
 	chosen, err := w.chosen(ctx, im)

@@ -119,6 +119,21 @@ func (o Objects) Delete(ctx context.Context, name string) error {
 	return o.Store.Delete(ctx, o.Root+name)
 }
 
+// deleteLogs deletes generations before chunks, so that an interruption leaves no generation without its chunks.
+func (o Objects) deleteLogs(ctx context.Context, objects []format.LogObject) error {
+	for _, kind := range []format.LogKind{format.GenerationObject, format.ChunkObject} {
+		for _, object := range objects {
+			if object.Kind != kind {
+				continue
+			}
+			if err := o.Delete(ctx, object.Name()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // Unusable reports whether err means that an object is missing or corrupt, so that trying again cannot help.
 func Unusable(err error) bool {
 	return errors.Is(err, ErrCorrupt) || errors.Is(err, bucket.ErrNotFound)

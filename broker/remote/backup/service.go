@@ -3,6 +3,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rsa"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"kvorum/broker/remote/backup/format"
 	"kvorum/broker/remote/bucket"
 	"kvorum/broker/storage"
+	"kvorum/config"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
@@ -41,9 +43,14 @@ type Config struct {
 	Throttle func(ctx context.Context, bytes int) error
 	// Interval is the time between the end of one round and the start of the next.
 	Interval time.Duration
-	// DataKey encrypts every object, and is nil if remote segments are not encrypted. SecretsKey encrypts secrets, which are omitted if it is nil.
+	// DataKey encrypts every object, and is nil if remote segments are not encrypted. SecretsKey encrypts secrets, which are omitted if it is nil. It also
+	// encrypts records if DataKey is nil.
 	DataKey    *rsa.PrivateKey
 	SecretsKey *rsa.PublicKey
+	// Unencrypted returns whether the records of user topics may be uploaded without a key.
+	Unencrypted func() config.Choice
+	// Purged returns the topics that an operator has purged.
+	Purged func() []kafka.TopicID
 	// Image returns the metadata that the broker has applied. ConfirmedAt returns the last time at which it was known to be the latest.
 	Image       func() *image.Image
 	ConfirmedAt func() time.Time
@@ -79,6 +86,8 @@ type Service struct {
 	cfg      Config
 	metadata metadataWriter
 	logs     logWriter
+	// hasten starts the next round of the metadata loop early.
+	hasten chan struct{}
 
 	mu sync.Mutex
 	// rounds holds the outcome of each loop.
@@ -88,6 +97,7 @@ type Service struct {
 	// unknown lists the topics that have a backup, but are neither in the metadata nor known to be deleted.
 	unknown  []kafka.TopicID
 	failures int64
+	coverage coverage
 }
 
 type outcome struct {
@@ -105,22 +115,37 @@ func New(cfg Config) *Service {
 		objects.EncryptWith, objects.DecryptWith = &cfg.DataKey.PublicKey, []*rsa.PrivateKey{cfg.DataKey}
 	}
 	now := time.Now()
-	s := &Service{cfg: cfg, rounds: [...]outcome{{"metadata and offsets", now, nil, 0}, {"compacted partitions", now, nil, 0}}}
+	s := &Service{cfg: cfg, hasten: make(chan struct{}, 1), rounds: [...]outcome{{"metadata and offsets", now, nil, 0}, {"compacted partitions", now, nil, 0}}}
 	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers, unknownTopics: s.setUnknown}
 	s.metadata.deletions.topics = map[kafka.TopicID]deletedTopic{}
-	s.logs = logWriter{cfg: &s.cfg, objects: objects}
+	s.logs = logWriter{cfg: &s.cfg, objects: objects, chunks: objects, covered: s.setCoverage, withdrawn: map[format.Key]bool{}}
+	s.logs.chunks.EncryptWith = cmp.Or(objects.EncryptWith, cfg.SecretsKey)
 	return s
 }
 
 // Run uploads backups until ctx is canceled.
 func (s *Service) Run(ctx context.Context) {
 	loop.RunAll(ctx,
-		func(ctx context.Context) { s.loop(ctx, periodic.MetadataBackup, &s.rounds[0], s.metadata.round) },
-		func(ctx context.Context) { s.loop(ctx, periodic.LogBackup, &s.rounds[1], s.logs.round) })
+		func(ctx context.Context) {
+			s.loop(ctx, periodic.MetadataBackup, &s.rounds[0], s.hasten, s.metadata.round)
+		},
+		func(ctx context.Context) { s.loop(ctx, periodic.LogBackup, &s.rounds[1], nil, s.logs.round) })
 }
 
-func (s *Service) loop(ctx context.Context, task periodic.Task, o *outcome, round func(context.Context) error) {
-	for delay := min(s.cfg.Interval, firstDelay); clock.Sleep(ctx, delay); {
+// Hasten makes the broker report its offsets and remove the backups of purged topics within seconds, so that a restore does not bring back deleted records.
+func (s *Service) Hasten() { loop.Wake(s.hasten) }
+
+// pause waits for the next round, and returns false once ctx is done. hasten ends the wait, but not before firstDelay, which limits the requests that a
+// client causes by deleting records continuously.
+func pause(ctx context.Context, delay time.Duration, hasten chan struct{}) bool {
+	if clock.Sleep(ctx, min(delay, firstDelay)) && delay > firstDelay {
+		loop.Await(ctx, clock.System, hasten, delay-firstDelay)
+	}
+	return ctx.Err() == nil
+}
+
+func (s *Service) loop(ctx context.Context, task periodic.Task, o *outcome, hasten chan struct{}, round func(context.Context) error) {
+	for delay := min(s.cfg.Interval, firstDelay); pause(ctx, delay, hasten); {
 		if s.cfg.Image().MetadataVersion() == 0 {
 			continue // The broker has not applied any metadata yet.
 		}
@@ -170,6 +195,12 @@ func (s *Service) setUnknown(topics []kafka.TopicID) {
 	s.unknown = topics
 }
 
+func (s *Service) setCoverage(c coverage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.coverage = c
+}
+
 // Stats describes a broker's backups.
 type Stats struct {
 	// Age is the time since the start of the last successful round of the loop that is further behind. Before the first round, it counts from New.
@@ -191,7 +222,7 @@ func (s *Service) Stats() Stats {
 // staleAfter is the age at which a backup is reported as stale, and a broker or cluster no longer counts as a live writer.
 func (c *Config) staleAfter() time.Duration { return 3*c.Interval + time.Minute }
 
-// Problems reports failed and stale backups, other clusters that write to the prefix, and the backups of unknown topics.
+// Problems reports failed, stale and incomplete backups, other clusters that write to the prefix, and the backups of unknown topics.
 func (s *Service) Problems() (found []problem.Problem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,5 +262,5 @@ func (s *Service) Problems() (found []problem.Problem) {
 			Remedy:  fmt.Sprintf("If the topic was deleted on purpose, run `kvorum topic purge %s`.", id),
 		})
 	}
-	return found
+	return append(found, s.coverage.problems(&s.cfg)...)
 }

@@ -50,10 +50,11 @@ func (s *flakyStore) Put(ctx context.Context, key string, body io.Reader, size i
 
 // world is a bucket, a metadata image and one compacted log, which the test's brokers share.
 type world struct {
-	t     *testing.T
-	store *flakyStore
-	image *image.Image
-	log   *storage.Log
+	t      *testing.T
+	store  *flakyStore
+	image  *image.Image
+	log    *storage.Log
+	purged []kafka.TopicID
 }
 
 func newWorld(t *testing.T) *world {
@@ -93,6 +94,7 @@ func (w *world) broker(id kafka.BrokerID, epoch kafka.LeaderEpoch, changes ...fu
 		Store: w.store, Prefix: "p/", ClusterID: "cluster", Self: id, Interval: time.Minute, Logger: slog.New(slog.DiscardHandler),
 		Image: func() *image.Image { return im }, ConfirmedAt: time.Now, ConfirmImage: func(context.Context) error { return nil },
 		ConfirmLocation: func(context.Context) error { return nil }, Throttle: func(context.Context, int) error { return nil },
+		Unencrypted: func() config.Choice { return config.Allowed }, Purged: func() []kafka.TopicID { return w.purged },
 		TopicConfig: func(string) storage.LogConfig { return w.log.Config() },
 		Led: func() []Led {
 			return []Led{{w.log, epoch, func() (kafka.Offset, error) { return w.log.HighWatermark(), nil }}}

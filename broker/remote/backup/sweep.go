@@ -22,7 +22,7 @@ import (
 // maxDeletions limits the deleted topics that a broker remembers. The backup of any further topic is retained and reported.
 const maxDeletions = 100_000
 
-// deletions holds the topics whose deletion the broker has read in the metadata log, or that an operator has purged. It is safe for concurrent use.
+// deletions holds the topics whose deletion the broker has read in the metadata log. It is safe for concurrent use.
 type deletions struct {
 	mu     sync.Mutex
 	topics map[kafka.TopicID]deletedTopic
@@ -46,11 +46,40 @@ func (s *Service) Publish(c *image.Changes, fromLog bool) {
 	}
 }
 
-// Purge records that a topic that is not in the metadata was deleted on purpose. Its backup is removed as after any other deletion.
-func (s *Service) Purge(id kafka.TopicID) {
-	if s.cfg.Image().Topic(id) == nil {
-		s.metadata.deletions.add(id, false)
+// purgeRounds is the number of rounds that remove the backup of a purged topic. The second one finds an upload that was in flight during the first.
+const purgeRounds = 2
+
+// removePurged deletes the backups of the purged topics. Every broker does that, because only the brokers that were running may know of a purge.
+func (w *metadataWriter) removePurged(ctx context.Context) error {
+	rounds, pending := map[kafka.TopicID]int{}, false
+	for _, id := range w.cfg.Purged() {
+		if w.cfg.Image().Topic(id) == nil {
+			rounds[id] = w.purged[id]
+			pending = pending || rounds[id] < purgeRounds
+		}
 	}
+	if w.purged = rounds; !pending {
+		return nil
+	}
+	backups, err := listBackups(ctx, w.objects)
+	if err != nil {
+		return err
+	}
+	for id := range rounds {
+		if b := backups[id]; b != nil {
+			if err := w.cfg.ConfirmImage(ctx); err != nil { // A restore that began before the purge may have succeeded.
+				return fmt.Errorf("%w: %w", errUnconfirmed, err)
+			}
+			if w.cfg.Image().Topic(id) != nil {
+				continue
+			}
+			if err := w.objects.deleteLogs(ctx, b.objects()); err != nil {
+				return err
+			}
+		}
+		rounds[id]++
+	}
+	return nil
 }
 
 func (d *deletions) add(id kafka.TopicID, compacted bool) {
@@ -84,7 +113,7 @@ func (w *metadataWriter) recordDeletions(ctx context.Context) error {
 	if len(pending) == 0 {
 		return nil
 	}
-	backups, err := w.listBackups(ctx)
+	backups, err := listBackups(ctx, w.objects)
 	if err != nil {
 		return err
 	}
@@ -136,8 +165,12 @@ type topicBackup struct {
 	modified time.Time
 }
 
-func (w *metadataWriter) listBackups(ctx context.Context) (map[kafka.TopicID]*topicBackup, error) {
-	listed, err := w.objects.List(ctx, format.LogDir)
+func (b *topicBackup) objects() []format.LogObject {
+	return slices.Concat(slices.Collect(maps.Values(b.partitions))...)
+}
+
+func listBackups(ctx context.Context, objects Objects) (map[kafka.TopicID]*topicBackup, error) {
+	listed, err := objects.List(ctx, format.LogDir)
 	backups := map[kafka.TopicID]*topicBackup{}
 	for _, o := range listed {
 		parsed, ok := format.ParseLogObject(o.Key)
@@ -162,7 +195,7 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 	if now.Sub(w.sweptAt) < aging.Scale(sweepInterval) {
 		return w.recheckUnknown(ctx)
 	}
-	backups, err := w.listBackups(ctx)
+	backups, err := listBackups(ctx, w.objects)
 	if err != nil {
 		return err
 	}
@@ -186,7 +219,7 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 			if now.Sub(deletedAt) <= aging.Scale(sweepInterval) {
 				continue
 			}
-			err = w.deleteObjects(ctx, slices.Concat(slices.Collect(maps.Values(b.partitions))...))
+			err = w.objects.deleteLogs(ctx, b.objects())
 		case now.Sub(b.modified) <= sweepInterval:
 		case topic == nil: // The controllers may have lost the topic.
 			unknown = append(unknown, id)
@@ -217,21 +250,6 @@ func (w *metadataWriter) sweep(ctx context.Context, now time.Time) error {
 	w.unknownTopics(unknown)
 	w.sweptAt, w.unknown = now, unknown
 	periodic.BackupSweep.Done()
-	return nil
-}
-
-// deleteObjects deletes generations before chunks, so that an interruption leaves no generation without its chunks.
-func (w *metadataWriter) deleteObjects(ctx context.Context, objects []format.LogObject) error {
-	for _, kind := range []format.LogKind{format.GenerationObject, format.ChunkObject} {
-		for _, o := range objects {
-			if o.Kind != kind {
-				continue
-			}
-			if err := w.objects.Delete(ctx, o.Name()); err != nil {
-				return err
-			}
-		}
-	}
 	return nil
 }
 
@@ -269,7 +287,7 @@ func (w *metadataWriter) sweepUncompacted(
 			obsolete, err = w.tiered(ctx, p, max(g.Start, reported[key].Start), g.End)
 		}
 		if err == nil && obsolete {
-			err = w.deleteObjects(ctx, objects)
+			err = w.objects.deleteLogs(ctx, objects)
 		}
 		if err != nil {
 			return fmt.Errorf("remove the backup of %s-%d: %w", topic.Name, key.Partition, err)

@@ -73,21 +73,22 @@ func TestBackupOfATopicThatIsOnlyAbsentIsRetainedAndReported(t *testing.T) {
 	}
 }
 
-func TestPurgeRemovesTheBackupOfAnUnknownTopic(t *testing.T) {
+func TestPurgeRemovesTheBackupInTheNextRound(t *testing.T) {
 	t.Parallel()
 	w, s := backedUp(t)
-	s.Purge(topicID) // The topic exists, so this is no evidence.
+	w.purged = []kafka.TopicID{topicID} // The topic exists, so this is no evidence.
+	w.sweepAfter(s, 0, true)
+	w.purged = nil
 	w.deleteTopic(s, false)
 	w.sweepAfter(s, 2*sweepInterval, true)
-	s.cfg.ConfirmImage = func(context.Context) error { return errors.New("the daily sweep ran again") }
-	if check(t, s.metadata.round(t.Context())); len(s.Problems()) != 1 {
-		t.Fatalf("got the problems %+v", s.Problems())
+	w.purged = []kafka.TopicID{topicID}
+	unconfirmed := w.broker(1, 0, func(c *Config) { c.ConfirmImage = func(context.Context) error { return errors.New("no controller") } })
+	if err := unconfirmed.metadata.round(t.Context()); !errors.Is(err, errUnconfirmed) || len(w.logObjects()) == 0 {
+		t.Errorf("without a confirmation: got %v and the objects %v", err, w.logObjects())
 	}
-	s.Purge(topicID)
-	if check(t, s.metadata.round(t.Context())); len(s.Problems()) != 0 {
-		t.Errorf("got the problems %+v", s.Problems())
+	if check(t, s.metadata.round(t.Context())); len(w.logObjects()) > 0 || len(s.Problems()) > 0 {
+		t.Errorf("got the objects %v and the problems %+v", w.logObjects(), s.Problems())
 	}
-	w.sweepAfter(w.broker(1, 0), 2*sweepInterval, false)
 }
 
 func TestBackupThatIsUploadedAfterTheDeletionIsRemoved(t *testing.T) {

@@ -60,7 +60,7 @@ func countAborted(p *plan.Partition, first kafka.Offset, scan func(*openRecords)
 	for _, n := range counter.byProducer {
 		p.AbortedRecords += n
 	}
-	if backup.Unusable(err) || errors.Is(err, object.ErrCorrupt) {
+	if backup.Unusable(err) || errors.Is(err, object.ErrCorrupt) || errors.Is(err, backup.ErrKey) {
 		p.AbortedRecords, err = int64(p.End-first), nil // Any of these records may belong to an open transaction.
 	}
 	p.LostOffsets += p.AbortedRecords

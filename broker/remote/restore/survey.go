@@ -80,6 +80,11 @@ func (v *survey) build(target plan.Target) (*plan.Plan, error) {
 
 // complete reads the remote segments and returns the plan. It stores the plan's segment lists in lists, unless that is nil.
 func (v *survey) complete(ctx context.Context, target plan.Target, lists *backup.Objects) (*plan.Plan, error) {
+	if lists != nil {
+		if err := v.checkRecordKey(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := v.readSegments(ctx, lists); err != nil {
 		return nil, err
 	}
@@ -88,6 +93,25 @@ func (v *survey) complete(ctx context.Context, target plan.Target, lists *backup
 		return nil, err
 	}
 	return p, v.countAbortedInGenerations(ctx, p)
+}
+
+// checkRecordKey fails if the latest backup of a compacted partition cannot be decrypted. A plan that was stored without the key would lack the secrets for
+// good, although no broker could complete it.
+func (v *survey) checkRecordKey(ctx context.Context) error {
+	var latest *format.Generation
+	for _, g := range v.Generations {
+		if len(g.Chunks) > 0 && (latest == nil || g.AtMs > latest.AtMs) {
+			latest = g
+		}
+	}
+	if latest == nil {
+		return nil
+	}
+	c := latest.Chunks[len(latest.Chunks)-1]
+	if _, err := v.objects.Get(ctx, latest.ChunkObject(c).Name(), c.Bytes); errors.Is(err, backup.ErrKey) {
+		return err
+	}
+	return nil // The broker that needs the chunk reports any other error.
 }
 
 func (v *survey) skip(key string) {

@@ -124,6 +124,15 @@ func (d *Dirs) LowOnSpace(path string) bool {
 	return slices.ContainsFunc(d.dirs, func(dir *directory) bool { return dir.Path == path && dir.low() })
 }
 
+// Reserve reserves disk space for set-aside records in a log directory.
+func (d *Dirs) Reserve(path string, bytes int64) (*diskspace.Reservation, error) {
+	var disk *diskspace.Disk // An unmonitored disk grants every reservation.
+	if i := slices.IndexFunc(d.dirs, func(dir *directory) bool { return dir.Path == path }); i >= 0 {
+		disk = d.dirs[i].disk
+	}
+	return disk.Reserve(diskspace.Preserve, bytes)
+}
+
 // NeedsSpace reports whether an online directory is more than maxPercent full, is low on space, or is nearly so. It acquires no lock.
 func (d *Dirs) NeedsSpace(maxPercent int) bool {
 	return slices.ContainsFunc(d.dirs, func(dir *directory) bool {

@@ -48,6 +48,8 @@ type strayMetadata struct {
 	RecoveryPoint kafka.Offset         `json:"recovery_point"`
 	// Unique is deletion.Stray.Unique.
 	Unique bool `json:"unique,omitempty"`
+	// Deleted are the first records, which a DeleteRecords request has covered since the log became a stray. The broker lists and reads only the others.
+	Deleted setaside.Deleted `json:"deleted,omitzero"`
 	// Adopting is true once an operator has chosen this log for the adoption of its topic.
 	Adopting bool `json:"adopting,omitempty"`
 }
@@ -136,6 +138,8 @@ func (st *Strays) description(s *strayEntry) storage.SetAside {
 	details := storage.StrayDetails{Directory: s.parent.ID, Stray: deletion.Stray{Reason: s.Reason, LastEpoch: kafka.NoEpoch, HighestEpoch: kafka.NoEpoch}}
 	if s.inspected != nil {
 		a, details = *s.inspected, *s.inspected.Stray
+		a.StartOffset = max(a.StartOffset, s.Deleted.End)
+		a.Bytes -= s.Deleted.Bytes
 	}
 	details.Unique = s.Unique
 	a.Stray = &details
@@ -235,6 +239,11 @@ func (st *Strays) Read(a storage.SetAside, position, maxBytes int64) ([]byte, er
 	if position < 0 {
 		return nil, fmt.Errorf("position %d is outside %s", position, a.Path)
 	}
+	st.mu.RLock()
+	if s := st.byID[a.ID]; s != nil {
+		position += s.Deleted.Bytes
+	}
+	st.mu.RUnlock()
 	data, err := setaside.ReadStray(st.o.FS, a.Path, position, maxBytes)
 	if err == nil && len(data) == 0 {
 		err = storage.CheckStraySegments(st.o.FS, a.Path)
@@ -263,6 +272,28 @@ func (st *Strays) update(s *strayEntry, change func(*strayMetadata)) error {
 	s.strayMetadata = m
 	st.indexAdopting(s)
 	return nil
+}
+
+// Erase durably hides the records of an inspected stray that a proof covers, and removes the stray if it has no others.
+func (st *Strays) Erase(a storage.SetAside, p deletion.Proof) error {
+	if p.Offset <= a.StartOffset {
+		return nil
+	}
+	empty := false
+	err := st.with(a.ID, func(s *strayEntry) error {
+		d, err := setaside.DeletedInStray(st.o.FS, a.Path, p)
+		if err != nil || s.inspected == nil || d.End <= s.Deleted.End {
+			return err
+		}
+		if empty = d.Bytes == s.inspected.Bytes; empty {
+			return nil
+		}
+		return st.update(s, func(m *strayMetadata) { m.Deleted = d })
+	})
+	if empty {
+		return st.Remove(a.ID)
+	}
+	return err
 }
 
 // MarkUnique durably records that the leader lacks some records of a stray.

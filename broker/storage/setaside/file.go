@@ -35,7 +35,7 @@ type fileHeader struct {
 }
 
 // writeFile writes a copy to a temporary file, fsyncs it, and renames it durably. It fills in the ID and the path.
-func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail, space *diskspace.Reservation) (err error) {
+func writeFile(fs vfs.FS, tmp string, a *stored, copyTo func(io.Writer) error, space *diskspace.Reservation) (err error) {
 	header, err := textsum.Marshal(fileHeader{version, a.SetAside})
 	if err != nil {
 		return err
@@ -52,15 +52,15 @@ func writeFile(fs vfs.FS, tmp string, a *stored, t storage.Tail, space *diskspac
 	sum := a.newHash()
 	w := bufio.NewWriterSize(f, writeBuffer)
 	fmt.Fprintf(w, "%s\n", header) // Flush reports a write error.
-	if err := errors.Join(t.CopyTo(io.MultiWriter(sum, w, space)), w.Flush(), f.Sync(), f.Close()); err != nil {
+	if err := errors.Join(copyTo(io.MultiWriter(sum, w, space)), w.Flush(), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	a.ID, a.headerBytes = hex.EncodeToString(sum.Sum(nil)[:idBytes]), int64(len(header)+1)
-	a.Path = fs.PathJoin(t.LogDir, sidecar.SetAsideRecords.With(a.ID))
+	a.Path = fs.PathJoin(fs.PathDir(tmp), sidecar.SetAsideRecords.With(a.ID))
 	if err := fs.Rename(tmp, a.Path); err != nil {
 		return err
 	}
-	return vfs.SyncDir(fs, t.LogDir)
+	return vfs.SyncDir(fs, fs.PathDir(tmp))
 }
 
 // newHash starts the hash of the batches, from which the ID is taken.

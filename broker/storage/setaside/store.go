@@ -16,6 +16,7 @@ import (
 
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/sidecar"
+	"kvorum/internal/diskspace"
 	"kvorum/internal/vfs"
 )
 
@@ -90,21 +91,29 @@ func (s *Store) Add(t storage.Tail, committed bool, nowMs int64) (storage.SetAsi
 	space, err := t.Reserve()
 	defer space.Release()
 	if err == nil {
-		tmp := s.fs.PathJoin(t.LogDir, sidecar.Temporary.With(fmt.Sprint(temporaryPrefix, s.written.Add(1))))
-		if err = writeFile(s.fs, tmp, &a, t, space); vfs.NoSpace(err) {
-			err = storage.ErrNoSpace
-		}
+		err = s.write(&a, t.LogDir, space, t.CopyTo)
 	}
 	if err != nil {
 		return a.SetAside, fmt.Errorf("set aside %d bytes of %s in %s: %w", a.Bytes, t.Partition, t.LogDir, err)
 	}
+	return a.SetAside, nil
+}
+
+// write stores a copy with the batches that copyTo writes, and fills in its ID and path.
+func (s *Store) write(a *stored, logDir string, space *diskspace.Reservation, copyTo func(io.Writer) error) error {
+	tmp := s.fs.PathJoin(logDir, sidecar.Temporary.With(fmt.Sprint(temporaryPrefix, s.written.Add(1))))
+	if err := writeFile(s.fs, tmp, a, copyTo, space); vfs.NoSpace(err) {
+		return storage.ErrNoSpace
+	} else if err != nil {
+		return err
+	}
 	dir := s.lockDir(a.Path)
 	defer dir.mu.Unlock()
-	s.put(a)
-	if committed { // A leader change can set aside the tails of thousands of partitions, so the others wait for Check, which also repeats a failed attempt.
+	s.put(*a)
+	if a.Committed { // A leader change can set aside the tails of thousands of partitions, so the others wait for Check, which also repeats a failed attempt.
 		_ = dir.add(a.SetAside)
 	}
-	return a.SetAside, nil
+	return nil
 }
 
 func (s *Store) put(a stored) {
@@ -138,15 +147,20 @@ func (s *Store) sorted() []stored {
 }
 
 // Find returns the copy with an ID.
-func (s *Store) Find(id string) (a storage.SetAside, found bool) {
+func (s *Store) Find(id string) (storage.SetAside, bool) {
+	a, found := s.find(id)
+	return a.SetAside, found
+}
+
+func (s *Store) find(id string) (a stored, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.copies {
 		if a.ID == id {
-			return a.SetAside, true
+			return a, true
 		}
 	}
-	return storage.SetAside{}, false
+	return stored{}, false
 }
 
 // Read returns up to maxBytes of a copy's record batches, starting at a byte position. The result may end inside a batch.

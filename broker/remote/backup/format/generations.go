@@ -49,12 +49,12 @@ func (g *Generation) objects() map[LogObject]bool {
 const KeptGenerations = 2
 
 // Obsolete returns the objects of one partition that a leader may delete, with generations before chunks. own holds the latest generations that it has
-// written in its epoch.
+// written in its epoch. If sole is true, they replace all others.
 //
 // A leader never deletes an object of a later epoch, and a generation uses only chunks of its own epoch. A deposed leader therefore cannot damage the
 // backup of its successor. Until the leader has enough generations of its own, it also retains the latest generation of a predecessor. While it has
 // none, it retains every generation, because the latest one may be incomplete or corrupt.
-func Obsolete(listed []LogObject, leader Position, own []*Generation) []LogObject {
+func Obsolete(listed []LogObject, leader Position, own []*Generation, sole bool) []LogObject {
 	candidates := slices.DeleteFunc(slices.Clone(listed), func(o LogObject) bool { return o.Epoch > leader.Epoch })
 	for _, g := range own {
 		used := g.objects()
@@ -69,7 +69,7 @@ func Obsolete(listed []LogObject, leader Position, own []*Generation) []LogObjec
 		}
 	}
 	obsolete := slices.Concat(generations, chunks)
-	if len(own) >= KeptGenerations || len(generations) == 0 {
+	if len(own) >= KeptGenerations || sole && len(own) > 0 || len(generations) == 0 {
 		return obsolete
 	}
 	if len(own) > 0 {

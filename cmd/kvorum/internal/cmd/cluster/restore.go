@@ -58,7 +58,7 @@ func restoreCommand(flags *connect.BrokerFlags) *cobra.Command {
 	set := cmd.Flags()
 	set.StringVar(&f.from, "from", "", "the source cluster's bucket and prefix, as in kvorum.remote.storage.url")
 	set.StringVarP(&f.configFile, "config", "c", "", "the new node's server.properties; optional if the node is configured by environment variables")
-	set.StringArrayVar(&f.keys, "key", nil, "PEM file with a private key that decrypts the secrets or the segments (repeatable)")
+	set.StringArrayVar(&f.keys, "key", nil, "PEM file with a private key that decrypts the backup or the segments (repeatable)")
 	set.Int32SliceVar(&f.brokers, "broker-ids", nil, "comma-separated IDs of all brokers of the new cluster (default: the IDs of the source's brokers)")
 	set.StringVar(&f.to, "to", "", "the new cluster's bucket and prefix, for a controller-only node")
 	set.StringVar(&f.sourceCluster, "source-cluster", "", "ID of the source cluster, if several clusters have used its prefix")

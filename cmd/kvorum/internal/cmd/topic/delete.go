@@ -35,7 +35,7 @@ func deleteCommand(flags *connect.BrokerFlags) *cobra.Command {
 			"they need the disk space. Apache Kafka brokers retain nothing.\n" +
 			"Before deleting, and with --dry-run, the command reports whether `kvorum topic restore` will be able\n" +
 			"to restore each topic.\n\n" +
-			"--purge removes the records immediately and cannot be undone. Set-aside records are not removed.\n\n" +
+			"--purge removes the records immediately, also from backups, and cannot be undone.\n\n" +
 			patternHelp + "\n\nThe command asks for confirmation on a terminal. With a pattern, it lists the matching topics and\n" +
 			"always asks. --yes skips the prompt.",
 		Example: "  kvorum topic delete orders --dry-run\n  kvorum topic delete orders --if-exists\n  kvorum topic delete customers --purge\n" +
@@ -94,5 +94,5 @@ func (f *deleteFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Clus
 	if err = remove(ctx, c, names); f.ifExists { // Another client may have deleted a topic in the meantime.
 		names, err = output.SkipFailures(cmd, names, err, kerr.UnknownTopicOrPartition, "does not exist")
 	}
-	return errors.Join(output.ReportEach(cmd, false, "delete", "deleted", names, err), missing)
+	return errors.Join(connect.AwaitBrokers(ctx, cmd, c, output.ReportEach(cmd, false, "delete", "deleted", names, err)), missing)
 }

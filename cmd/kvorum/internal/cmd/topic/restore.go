@@ -150,8 +150,9 @@ func purgeCommand(flags *connect.BrokerFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "purge TOPIC|ID", Short: "Permanently remove the retained data of a deleted topic", Args: cobra.ExactArgs(1),
 		Long: "Permanently remove the retained data of a deleted topic to free its disk space. This cannot be undone.\n\n" +
-			"The brokers also delete the remote segments of a tiered topic. If no broker retains the topic's logs\n" +
-			"any longer, specify the topic ID; this requires DELETE on the cluster.",
+			"The brokers also delete the topic's remote segments, backups, set-aside records and stray logs.\n\n" +
+			"Specify the topic ID while a broker is down, because it may retain another topic with the same name.\n" +
+			"Also specify it if no broker retains the topic's logs any longer; this requires DELETE on the cluster.",
 		Example: "  kvorum topic purge orders --dry-run\n  kvorum topic purge orders",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			access, err := flags.Access(cmd)
@@ -191,5 +192,8 @@ func purge(cmd *cobra.Command, flags *connect.BrokerFlags, access admin.Access, 
 	}
 	err = output.ReportResult(cmd, dryRun, "purge", "purged", []string{t.Name})
 	output.RecordDetails(cmd, t)
-	return err
+	if dryRun || err != nil {
+		return err
+	}
+	return flags.WithCluster(cmd, func(ctx context.Context, c *admin.Cluster) error { return connect.AwaitBrokers(ctx, cmd, c, nil) })
 }
