@@ -8,6 +8,7 @@ import (
 	"kvorum/broker/lifecycle/core"
 	"kvorum/config"
 	"kvorum/internal/clock"
+	"kvorum/metadatalog/brokerdefaults"
 )
 
 // resolveInterval is how often the broker retries the dynamic configs that it cannot resolve.
@@ -21,7 +22,7 @@ func (b *Broker) retryUnresolvedConfigs(ctx context.Context) {
 			continue
 		}
 		im := b.visible.Load()
-		next, _ := im.ResolvedLayers(b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver) // layersOf has logged the ignored configs.
+		next, _ := brokerdefaults.Layers(im, b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver) // layersOf has logged the ignored configs.
 		if !improves(current.Unresolved(), next.Unresolved()) {
 			continue
 		}

@@ -23,14 +23,16 @@ const confirmRetry = 100 * time.Millisecond
 //
 // Controllers that run Apache Kafka cannot confirm anything. The broker then trusts its image and its clock, as they expect.
 func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, error) {
-	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli()}
+	own := deletion.Clock{Node: b.cfg.Node.ID, NowMs: time.Now().UnixMilli(), JumpMs: b.jumps.Ms()}
 	confirmation, err := b.requestConfirmation(ctx)
 	for errcode.CodeOf(err) == errcode.RequestTimedOut && clock.Sleep(ctx, confirmRetry) {
 		confirmation, err = b.requestConfirmation(ctx)
 	}
 	switch {
 	case errors.Is(err, errCannotConfirm):
-		return deletion.Confirmation{NowMs: own.NowMs, Assumed: true}, nil
+		assumed := deletion.Confirm(own, nil)
+		assumed.Assumed = true
+		return assumed, nil
 	// The image of a broker that has started without a quorum may be arbitrarily old.
 	case err != nil && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
 		return deletion.Confirmation{}, fmt.Errorf("%w: %w", deletion.ErrLegacyControllers, err)

@@ -28,12 +28,16 @@ func confirmationLifetime(own *config.Broker) time.Duration {
 
 // shareRestoreWindow returns how long the coordinators retain the share group state of a deleted topic. A confirmation that is current at the end of that
 // time was requested after the topic's restore window, so the metadata shows whether the topic was restored.
-func shareRestoreWindow(own *config.Broker) time.Duration {
-	if own.RestoreWindow == 0 {
+func (b *Broker) shareRestoreWindow() time.Duration {
+	window := b.restoreWindow()
+	if window == 0 {
 		return 0
 	}
-	return max(own.RestoreWindow, own.RestoreWindow+confirmationLifetime(own)) // The sum can overflow.
+	return max(window, window+confirmationLifetime(b.cfg.Node.Broker)) // The sum can overflow.
 }
+
+// restoreWindow returns the value of kvorum.topic.restore.window.ms that is in effect.
+func (b *Broker) restoreWindow() time.Duration { return b.layers.Load().RestoreWindow() }
 
 // confirmCoordinators passes confirmations to the coordinators until ctx is done.
 func (b *Broker) confirmCoordinators(ctx context.Context) {

@@ -26,7 +26,10 @@ func (b *Broker) applyDynamicConfigs(layers *config.Layers) {
 	b.groups.Configure(func(c *groupcore.Config) {
 		c.Consumer.AssignmentMs, c.Streams.AssignmentMs = int32(running.AssignmentInterval.Milliseconds()), int32(running.StreamsInterval.Milliseconds())
 		c.Share.AssignmentMs = int32(running.ShareInterval.Milliseconds())
+		c.OffsetsRetentionMs = layers.OffsetsRetention().Milliseconds()
+		c.Share.RestoreWindowMs = b.shareRestoreWindow().Milliseconds()
 	})
+	b.shareStates.SetRestoreWindow(b.shareRestoreWindow())
 	b.slots.SetMax(running.MaxConnections)
 	b.slots.SetPerIP(running.MaxPerIP)
 	b.slots.SetRate(running.ConnectionRate)
@@ -60,7 +63,7 @@ func onlyThrottleChanged(before, now *config.Layers) bool {
 		return configs
 	}
 	return !maps.Equal(before.Broker, now.Broker) && maps.Equal(others(before.Broker), others(now.Broker)) && maps.Equal(before.Cluster, now.Cluster) &&
-		slices.Equal(before.Unresolved(), now.Unresolved()) && len(now.EntranceKeys()) == 0
+		maps.Equal(before.Static, now.Static) && slices.Equal(before.Unresolved(), now.Unresolved()) && len(now.EntranceKeys()) == 0
 }
 
 // logConfigNotices logs the dynamic configs that override listener settings in server.properties, and the dynamic configs that have no effect. It

@@ -17,6 +17,7 @@ import (
 	"kvorum/broker/storage/producer"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/protocol/errcode"
 )
@@ -134,7 +135,7 @@ func (b *Broker) electCoordinators(c *image.Changes, im *image.Image, fromSnapsh
 	b.groups.Follow(c)
 	b.followLostTails(c)
 	b.shareStates.Follow(c, provesDeletions)
-	window := b.cfg.Node.Broker.RestoreWindow
+	window := b.restoreWindow()
 	deleted, now := map[string]kafka.TopicID{}, time.Now()
 	var restored []restoredTopic
 	for t := range c.Topics() {
@@ -245,7 +246,7 @@ func (b *Broker) electRemaining(im *image.Image) {
 
 // layersOf returns the node configs that are in effect in im.
 func (b *Broker) layersOf(im *image.Image) *config.Layers {
-	layers, ignored := im.ResolvedLayers(b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver)
+	layers, ignored := brokerdefaults.Layers(im, b.cfg.Node.ID, b.cfg.Node.Static, b.cfg.Node.Resolver)
 	if len(ignored) > 0 {
 		b.logger.Warn("ignoring stored broker configs that no broker can apply; remove them with kafka-configs --entity-type brokers --delete-config", "ignored",
 			ignored)

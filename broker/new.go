@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"kvorum/broker/controllers"
 	"kvorum/broker/handler"
 	"kvorum/broker/incarnation"
@@ -21,6 +23,7 @@ import (
 	"kvorum/broker/storage/sidecar"
 	"kvorum/config"
 	"kvorum/config/external"
+	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
@@ -88,7 +91,7 @@ func New(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	cfg.ShutdownTimeout = cmp.Or(cfg.ShutdownTimeout, DefaultShutdownTimeout)
 	b := &Broker{
-		cfg: cfg, startedAt: time.Now(), visible: metadata.NewVisible(), failed: make(chan error, 1),
+		cfg: cfg, startedAt: time.Now(), jumps: clock.NewJumpMeter(), visible: metadata.NewVisible(), failed: make(chan error, 1),
 		identity: incarnation.Start{Epoch: kafka.NoBrokerEpoch, Previous: kafka.NoBrokerEpoch},
 	}
 	b.logger = external.RedactingLogger(cfg.Logger, b.Redact).With("component", "broker")
@@ -164,11 +167,16 @@ func (b *Broker) initControllerClients(finder controllers.Finder) {
 		directory = 0 // keep serving the other partitions, and report the failure when a controller is available
 	}
 	b.heartbeats = controllers.NewClient(finder, options, 1, own.RequestTimeout)
+	defaults := config.DeletingDefaultsOf(b.cfg.Node.Static)
+	addReports := func(req *kmsg.BrokerHeartbeatRequest) {
+		protocol.SetSuspectLogs(req, b.replicas.SuspectLogs())
+		protocol.SetDeletingDefaults(req, defaults)
+	}
 	b.registrar = lifecycle.New(core.Config{
 		IntervalMs: own.HeartbeatInterval.Milliseconds(), RegistrationMs: own.RegistrationTimeout.Milliseconds(),
 		ControlledShutdown: own.ControlledShutdown, ShutdownMs: b.cfg.ShutdownTimeout.Milliseconds(),
 		DirectoryMs: directory, ServeWithoutQuorum: own.ServeWithoutQuorum,
-	}, b.heartbeats, func() protocol.SuspectLogs { return b.replicas.SuspectLogs() }, own.SessionTimeout/2, b.logger)
+	}, b.heartbeats, addReports, own.SessionTimeout/2, b.logger)
 	b.requests = controllers.NewClient(finder, options, 8, own.RequestTimeout)
 	b.forwarding = controllers.NewForwarding(finder, options, own.RequestTimeout, b.sinceControllerResponse, b.cfg.Controller)
 }

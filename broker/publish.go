@@ -2,7 +2,7 @@ package broker
 
 import (
 	"context"
-	"strconv"
+	"maps"
 	"sync"
 	"time"
 
@@ -11,6 +11,7 @@ import (
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/listener/quota"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/replay"
 	"kvorum/snapshot/loader"
@@ -59,7 +60,7 @@ func (p *publisher) Publish(c *image.Changes, im *image.Image, m replay.Manifest
 		b.backup.Publish(c, m.Kind != replay.FromSnapshot)
 	}
 	b.autoCreate.deleted(c, time.Now())
-	b.transactions.Configure(transactionWorld(b.cfg.Node.Broker.Transactions, im))
+	b.transactions.Configure(b.transactionWorld(layers, im))
 	b.electCoordinators(c, im, m.Kind == replay.FromSnapshot)
 	b.shares.Follow(c)
 	p.configs(layers)
@@ -95,14 +96,15 @@ func (p *publisher) confirm() {
 
 // layers returns this broker's configs as of the image. If they have not changed, it returns the same pointer as before.
 func (p *publisher) layers(c *image.Changes, im *image.Image) *config.Layers {
-	self := strconv.Itoa(int(p.broker.cfg.Node.ID))
-	for change := range c.Configs() {
-		r := change.Either()
-		if r.Resource.Type == image.ResourceBroker && (r.Resource.Name == "" || r.Resource.Name == self) {
-			return p.broker.layersOf(im)
-		}
+	self, current := p.broker.cfg.Node.ID, p.broker.layers.Load()
+	before, after := brokerdefaults.SourcesOf(c.Old, self), brokerdefaults.SourcesOf(im, self)
+	if before == after {
+		return current
 	}
-	return p.broker.layers.Load()
+	if next := p.broker.layersOf(im); !before.SameDynamicConfigs(after) || !maps.Equal(next.Static, current.Static) {
+		return next
+	}
+	return current
 }
 
 // configs applies this broker's dynamic configs if they changed.

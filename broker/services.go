@@ -79,6 +79,7 @@ type services struct {
 	// notification. Both are accessed only while an image is applied.
 	restoredTopics     []restoredTopic
 	restoredNotifiedAt time.Time
+	jumps              clock.JumpMeter
 	// layers holds the node configs that are in effect.
 	layers atomic.Pointer[config.Layers]
 }
@@ -109,7 +110,7 @@ func (b *Broker) openServices() {
 		Lease: leaseDuration(own), SlowFollower: own.SlowFollower, Faults: b.faults,
 		Tier:  func(p *replica.Partition) replica.Tier { return b.tiers.Attach(p) },
 		Peers: newPeers(&b.cfg), Fetch: follower.FetchConfig(own.Fetch), RackAware: own.RackAware,
-		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, KeepDeleted: own.RestoreWindow, ThrottleWindow: quota.Window(node.ReplicationQuotas),
+		AcksAllWhileUnconfirmed: own.AcksAllWithoutQuorum, ThrottleWindow: quota.Window(node.ReplicationQuotas),
 		CheckWritable: b.mirroring.CheckWritable, Scheduler: b.scheduler,
 	})
 	b.tiers = replicatier.New(b.remoteReader, b.replicas.Client())
@@ -117,7 +118,7 @@ func (b *Broker) openServices() {
 	b.leaders = newLeaderQueries(b, "groups")
 	b.groupLags.leaders = newLeaderQueries(b, "metrics")
 	b.groups = group.New(group.Config{
-		Group: groupConfig(own.Group, shareRestoreWindow(own)), CommitTimeout: own.Group.CommitTimeout,
+		Group: groupConfig(own.Group, b.shareRestoreWindow()), CommitTimeout: own.Group.CommitTimeout,
 		Compression: batch.Codec(own.Offsets.Codec).Default(), Persister: b.persister, Random: rand.Reader, Clock: clock.System,
 		Leaders: b.leaders, Logger: b.logger.With("component", "groups"),
 	})

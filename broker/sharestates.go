@@ -19,7 +19,7 @@ func (b *Broker) openShareStates() {
 	b.shareStates = sharecoord.New(sharecoord.Config{
 		World: sharestate.World{
 			Image: image.Empty(), Updates: own.Updates, ColdMs: own.Cold.Milliseconds(), PruneMs: own.Prune.Milliseconds(),
-			RestoreWindowMs: shareRestoreWindow(b.cfg.Node.Broker).Milliseconds(),
+			RestoreWindowMs: b.shareRestoreWindow().Milliseconds(),
 		},
 		Prune: b.pruneShareState, CommitTimeout: own.WriteTimeout, Compression: batch.Codec(own.Codec).Default(), Clock: clock.System,
 		Logger: b.logger.With("component", "share-coordinator"),

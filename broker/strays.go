@@ -19,7 +19,7 @@ func (b *Broker) newStrayCollector() *strays.Collector {
 		history.Log = b.fetcher.Log()
 	}
 	return strays.New(strays.Config{
-		Self: kafka.BrokerID(b.cfg.Node.ID), Dirs: b.dirs, RestoreWindow: b.cfg.Node.Broker.RestoreWindow, Image: b.visible.Load,
+		Self: kafka.BrokerID(b.cfg.Node.ID), Dirs: b.dirs, RestoreWindow: b.restoreWindow, Image: b.visible.Load,
 		WithImage: func(use func(*image.Image)) {
 			b.publisher.applyMu.Lock()
 			defer b.publisher.applyMu.Unlock()

@@ -71,7 +71,7 @@ func (b *Broker) openTiering() error {
 		Self: kafka.BrokerID(node.ID), Store: b.bucket, StoreName: own.Store.String(), Objects: objects, Catalogs: b.catalogs, Reader: b.remoteReader,
 		Hosted: b.hostedReplicas, Image: b.visible.Load, Confirmed: b.recentlyConfirmed, Confirm: b.confirmForTiering, Disks: b.Disks,
 		DeleteLocal: b.dirs.Retention.DeleteVerified,
-		Interval:    own.TaskInterval, RestoreWindow: node.Broker.RestoreWindow, MaxCustomBytes: own.MaxCustomBytes,
+		Interval:    own.TaskInterval, RestoreWindow: b.restoreWindow, MaxCustomBytes: own.MaxCustomBytes,
 		UploadBytesPerSecond: own.UploadBytesPerSecond, CopyWindow: quota.Window(own.CopyQuota), Scheduler: b.scheduler,
 		DeletedTopics: b.dirs.Values(sidecar.DeletedTieredTopics), Random: rand.Reader, Logger: logger, ConfirmOwner: b.bucket.Confirm,
 	}, config.RemoteTuningOf(b.layers.Load().Running()))

@@ -20,15 +20,16 @@ import (
 func (b *Broker) newTransactions() *txn.Coordinator {
 	own := b.cfg.Node.Broker
 	return txn.New(txn.Config{
-		Self: kafka.BrokerID(b.cfg.Node.ID), World: transactionWorld(own.Transactions, image.Empty()),
+		Self: kafka.BrokerID(b.cfg.Node.ID), World: b.transactionWorld(b.layers.Load(), image.Empty()),
 		NewID: b.producerIDs.Next, Leader: b.replicas.Leader, Dial: b.toBrokers(), RequestTimeout: own.MarkerTimeout,
 		Clock: clock.System, Logger: b.logger.With("component", "transactions"),
 	})
 }
 
-func transactionWorld(r config.TransactionRules, im *image.Image) txncore.World {
+func (b *Broker) transactionWorld(layers *config.Layers, im *image.Image) txncore.World {
 	return txncore.World{
-		Version: im.FeatureLevel(image.FeatureTransactionVersion), ExpirationMs: r.Expiration.Milliseconds(), ExpiryCheckMs: r.ExpiryCheck.Milliseconds(),
+		Version: im.FeatureLevel(image.FeatureTransactionVersion), ExpirationMs: layers.TransactionalIDExpiration().Milliseconds(),
+		ExpiryCheckMs: b.cfg.Node.Broker.Transactions.ExpiryCheck.Milliseconds(),
 	}
 }
 

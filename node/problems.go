@@ -27,6 +27,7 @@ func (c *controllerRole) Problems() []problem.Problem {
 	all = append(all, c.ctl.DuplicateBrokers()...)
 	all = append(all, c.ctl.BalancerProblems()...)
 	all = append(all, c.ctl.GuardrailProblems()...)
+	all = append(all, c.ctl.DefaultsProblems()...)
 	all = append(all, c.storageProblems()...)
 	all = append(all, c.restoredProblems()...)
 	all = append(all, c.divergedProblems()...)

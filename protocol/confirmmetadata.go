@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/bounded/jsondoc"
@@ -15,18 +16,16 @@ import (
 
 // A broker sends ConfirmMetadata to the active controller before it deletes records (docs/internals/design/0024-deletion.md).
 
-// SetWallClock adds the sender's wall-clock time to a Fetch request for the metadata log.
-func SetWallClock(req *kmsg.FetchRequest, nowMs int64) {
-	req.UnknownTags.Set(owntag.WallClock, binary.BigEndian.AppendUint64(nil, uint64(nowMs)))
+// SetWallClock adds the sender's clock to a Fetch request for the metadata log. See NodeClock.
+func SetWallClock(req *kmsg.FetchRequest, nowMs, jumpMs int64) {
+	req.UnknownTags.Set(owntag.WallClock, binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(nowMs)), uint64(jumpMs)))
 }
 
-// WallClock returns the time that SetWallClock has added, and whether the request has one.
-func WallClock(req *kmsg.FetchRequest) (nowMs int64, ok bool) {
+// WallClock returns what SetWallClock has added, and whether the request has a time.
+func WallClock(req *kmsg.FetchRequest) (nowMs, jumpMs int64, ok bool) {
 	value, _ := Tagged(&req.UnknownTags, owntag.WallClock)
-	if len(value) < 8 {
-		return 0, false
-	}
-	return int64(binary.BigEndian.Uint64(value)), true
+	in := kbin.Reader{Src: value}
+	return in.Int64(), max(in.Int64(), 0), len(value) >= 8
 }
 
 // ConfirmationQuery is the document of a ConfirmMetadata request.
@@ -53,6 +52,8 @@ type MetadataConfirmation struct {
 type NodeClock struct {
 	Node  kafka.NodeID `json:"node"`
 	NowMs int64        `json:"now_ms"`
+	// JumpMs is the part of NowMs that the node's monotonic clock contradicts.
+	JumpMs int64 `json:"jump_ms,omitempty"`
 }
 
 // Document returns the encoding of c.

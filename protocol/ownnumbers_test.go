@@ -55,7 +55,8 @@ func TestOwnTags(t *testing.T) {
 		20001: "RegisteredControllers", 20002: "Rebalances", 20003: "OwnRequests", 20004: "DiskStalled", 20005: "Decommissioned", 20006: "Parking",
 		20007: "DeletionNote", 20008: "WallClock", 20009: "SuspectLogs", 20010: "ForwardID", 20011: "RaftAddress", 20015: "Problems", 20017: "Identity",
 		20018: "RangeRead", 20019: "Handover", 20020: "SnapshotEndOffset", 20032: "TxnStarts", 20040: "DefaultFactor", 27511: "Receipt",
-		20045: "AllProblems", 20050: "History", 20070: "SparseEnd", 20071: "EndSessions", 20072: "Condemned",
+		20045: "AllProblems", 20050: "History", 20070: "SparseEnd", 20071: "EndSessions",
+		20073: "DeletingDefaults", 20074: "Arrival", 20075: "SegmentArrival", 20072: "Condemned",
 
 		// These fields share a number, but not a structure. Do not add to them.
 		20000: "QuorumChanges RegularFetch",

@@ -39,11 +39,11 @@ type clockReports struct {
 
 type clockReport struct {
 	received time.Time
-	// nowMs is valid if hasClock is true. Apache Kafka reports no clock.
-	nowMs    int64
-	hasClock bool
-	skew     skew.Estimate
-	problems []problem.Problem
+	// nowMs and jumpMs are valid if hasClock is true. Apache Kafka reports no clock.
+	nowMs, jumpMs int64
+	hasClock      bool
+	skew          skew.Estimate
+	problems      []problem.Problem
 	// complete is true if problems is not limited to some kinds.
 	complete bool
 }
@@ -51,7 +51,7 @@ type clockReport struct {
 // record remembers the clock in another node's Fetch. A delay of the request makes the clock appear slow, which only postpones deletions.
 func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now time.Time) {
 	report := clockReport{received: now, problems: protocol.RelayedProblems(req), complete: protocol.RelaysAllProblems(req)}
-	report.nowMs, report.hasClock = protocol.WallClock(req)
+	report.nowMs, report.jumpMs, report.hasClock = protocol.WallClock(req)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.byNode == nil {
@@ -70,7 +70,7 @@ func (r *clockReports) record(node kafka.NodeID, req *kmsg.FetchRequest, now tim
 func (r *clockReports) peerMs(self kafka.NodeID, state *core.State, now time.Time) int64 {
 	switch report := r.peer.Load(); {
 	case report != nil && now.Sub(report.received) <= clockReportTimeout:
-		return max(report.nowMs, earliestMs)
+		return max(report.nowMs-report.jumpMs, earliestMs)
 	case state.Leader >= 0 && state.Leader != self: // A standby receives no reports, but the active controller dates the records.
 		return max(state.Image.At().TimestampMs, earliestMs)
 	case hasSeveralVoters(state):
@@ -90,7 +90,7 @@ func (r *clockReports) read(now time.Time) (clocks []protocol.NodeClock, fetched
 	maps.DeleteFunc(r.byNode, func(_ kafka.NodeID, c clockReport) bool { return now.Sub(c.received) > clockReportTimeout })
 	for node, c := range r.byNode {
 		if c.hasClock {
-			clocks = append(clocks, protocol.NodeClock{Node: node, NowMs: c.nowMs + now.Sub(c.received).Milliseconds()})
+			clocks = append(clocks, protocol.NodeClock{Node: node, NowMs: c.nowMs + now.Sub(c.received).Milliseconds(), JumpMs: c.jumpMs})
 		}
 	}
 	return clocks, len(r.byNode) > 0
@@ -109,9 +109,9 @@ func (c *Controller) confirmMetadata(ctx context.Context, from origin, r *protoc
 	}
 	clocks = slices.DeleteFunc(clocks, func(c protocol.NodeClock) bool { return c.Node == q.Node })
 	if q.Node != self {
-		clocks = append(clocks, protocol.NodeClock{Node: self, NowMs: now.UnixMilli()})
+		clocks = append(clocks, protocol.NodeClock{Node: self, NowMs: now.UnixMilli(), JumpMs: c.jumps.Ms()})
 	}
-	slices.SortFunc(clocks, func(a, b protocol.NodeClock) int { return cmp.Compare(b.NowMs, a.NowMs) })
+	slices.SortFunc(clocks, func(a, b protocol.NodeClock) int { return cmp.Compare(b.NowMs-b.JumpMs, a.NowMs-a.JumpMs) })
 	resp := c.submit(ctx, from, r, 0).(*protocol.DocumentResponse)
 	if confirmation, err := protocol.ReadMetadataConfirmation(resp); err == nil {
 		confirmation.Clocks = clocks[:min(len(clocks), 2)]

@@ -22,7 +22,7 @@ func TestPeerTime(t *testing.T) {
 	}
 	expect("before the first report", earliestMs)
 	req := kmsg.NewPtrFetchRequest()
-	protocol.SetWallClock(req, 5000)
+	protocol.SetWallClock(req, 5000, 0)
 	reports.record(1, req, now)
 	reports.record(2, kmsg.NewPtrFetchRequest(), now)
 	expect("after a report", 5000)
@@ -49,7 +49,7 @@ func TestSnapshotsExpireOnlyByTwoClocks(t *testing.T) {
 		t.Fatalf("snapshot %v was deleted without a second clock", first)
 	}
 	req := w.fetchRequest(17, 0, 0)
-	protocol.SetWallClock(req, time.Now().UnixMilli())
+	protocol.SetWallClock(req, time.Now().UnixMilli(), 0)
 	w.send(req)
 	grow()
 	w.waitSnapshot(func(_, earliest kafka.EpochOffset) bool { return earliest.Offset > first.Offset })

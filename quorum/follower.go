@@ -231,7 +231,7 @@ func (c *Controller) positionRequest(state *core.State) *kmsg.FetchRequest {
 			protocol.SetRelayedProblems(req, problems)
 		}
 	}
-	protocol.SetWallClock(req, time.Now().UnixMilli())
+	protocol.SetWallClock(req, time.Now().UnixMilli(), c.jumps.Ms())
 	part := fetch.Add(req, fetch.MetadataLog)
 	part.CurrentLeaderEpoch = int32(state.Epoch)
 	part.FetchOffset = int64(c.log.Store().EndOffset())

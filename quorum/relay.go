@@ -7,6 +7,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/problem"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/protocol"
 	"kvorum/quorum/skew"
 )
@@ -36,6 +37,14 @@ func (c *Controller) SkewProblems() []problem.Problem {
 	offsets := map[kafka.NodeID]time.Duration{}
 	c.eachRecentReport(func(node kafka.NodeID, report clockReport) { offsets[node] = report.skew.Offset() })
 	return skew.Problems(c.cfg.Core.Self, offsets)
+}
+
+// DefaultsProblems returns the defaults on which the brokers differ, if this is the active controller. Safe for concurrent use.
+func (c *Controller) DefaultsProblems() []problem.Problem {
+	if state := c.State(); state.Active {
+		return brokerdefaults.Problems(state.Image)
+	}
+	return nil
 }
 
 func (c *Controller) eachRecentReport(visit func(kafka.NodeID, clockReport)) {

@@ -72,6 +72,7 @@ type Controller struct {
 	balancerTasks     workQueue[*balancer.Task]
 
 	steady  clock.Steady
+	jumps   clock.JumpMeter
 	contact ContactObserver
 	clocks  clockReports
 	// relayed returns the problems that this controller adds to its own fetches. It may be nil.
@@ -137,6 +138,7 @@ func New(cfg ControllerConfig) (*Controller, error) {
 		done:           make(chan struct{}),
 		contact:        func(time.Time, kafka.Offset) {},
 		steady:         clock.SteadyFrom(time.Now()),
+		jumps:          clock.NewJumpMeter(),
 	}
 	c.prober = newProber(cfg.Dial, cfg.Log.Store().EndOffset, func(ctx context.Context, ev core.Probed) {
 		select {

@@ -14,7 +14,7 @@ import (
 type Confirmation struct {
 	// NowMs is a wall-clock time that had passed when the request was made.
 	NowMs int64
-	// MaxLagMs is how far one slow clock can have put NowMs behind. A deadline that is stored must allow for it.
+	// MaxLagMs is how far one slow clock, or a correction of the clocks, can have put NowMs behind. A deadline that is stored must allow for it.
 	MaxLagMs int64
 	// Assumed is true if the active controller runs Apache Kafka. It confirms nothing, so the broker trusts its own image and clock.
 	Assumed bool
@@ -24,23 +24,30 @@ type Confirmation struct {
 type Clock struct {
 	Node  kafka.NodeID
 	NowMs int64
+	// JumpMs is the part of NowMs that the node's monotonic clock contradicts.
+	JumpMs int64
 }
 
 // Confirm returns the confirmation for a broker's own clock and the clocks that the active controller reported. All must have been read before the
 // controller confirmed the metadata. The result is the latest time that two nodes have reached, so one fast clock expires nothing, and one slow clock among
 // three delays nothing. A node that has no other clock to compare with trusts its own.
+//
+// A forward jump of a clock does not count as time that has passed, so that even a jump of all clocks expires nothing.
 func Confirm(own Clock, reported []Clock) Confirmation {
-	times := []int64{own.NowMs}
+	walls, steady := []int64{own.NowMs}, []int64{own.NowMs - own.JumpMs}
 	for _, c := range reported {
 		if c.Node != own.Node && !planted.Is(planted.TrustOwnClock) {
-			times = append(times, c.NowMs)
+			walls, steady = append(walls, c.NowMs), append(steady, c.NowMs-c.JumpMs)
 		}
 	}
-	slices.Sort(times)
-	if len(times) == 2 { // No third clock shows which one is right.
-		return Confirmation{NowMs: times[0], MaxLagMs: times[1] - times[0]}
+	slices.Sort(walls)
+	slices.Sort(steady)
+	second := max(len(walls)-2, 0)
+	latestMs := walls[second]
+	if len(walls) == 2 { // No third clock shows which one is right.
+		latestMs = walls[1]
 	}
-	return Confirmation{NowMs: times[max(len(times)-2, 0)]}
+	return Confirmation{NowMs: steady[second], MaxLagMs: latestMs - steady[second]}
 }
 
 // Permit allows the deletion of selected records that have expired by NowMs.

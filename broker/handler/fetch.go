@@ -243,6 +243,7 @@ func (f *fetchOp) buildResponse() {
 		p := f.partition(&f.in[i], r)
 		if follower(f.req) >= 0 && r.Records.Len() > 0 {
 			replicacore.SetSparseEnd(&f.res.UnknownTags, &p.UnknownTags, r.SparseEnd, f.in[i].Offset)
+			replicacore.SetArrival(&p.UnknownTags, r.Records.ArrivalMs(), time.Now().UnixMilli())
 		}
 		f.put(f.of[i], p, &r.Records, r.Note)
 	}

@@ -30,7 +30,7 @@ type Controllers interface {
 type Registrar struct {
 	core        *core.Lifecycle
 	controllers Controllers
-	suspectLogs func() protocol.SuspectLogs
+	addReports  func(*kmsg.BrokerHeartbeatRequest)
 	logger      *slog.Logger
 	timeout     time.Duration // per request
 
@@ -55,10 +55,10 @@ type Registrar struct {
 	changed chan struct{} // closed at the next state change
 }
 
-// New returns the registrar for a broker that has not started yet. timeout limits each request. suspectLogs is called for each heartbeat.
-func New(rules core.Config, controllers Controllers, suspectLogs func() protocol.SuspectLogs, timeout time.Duration, logger *slog.Logger) *Registrar {
+// New returns the registrar for a broker that has not started yet. timeout limits each request. addReports adds kvorum's own fields to each heartbeat.
+func New(rules core.Config, controllers Controllers, addReports func(*kmsg.BrokerHeartbeatRequest), timeout time.Duration, logger *slog.Logger) *Registrar {
 	r := &Registrar{
-		core: core.New(rules), controllers: controllers, suspectLogs: suspectLogs, logger: logger, timeout: timeout,
+		core: core.New(rules), controllers: controllers, addReports: addReports, logger: logger, timeout: timeout,
 		// Events come from the loop's own request, the metadata publisher, the log directories and the shutdown path. A sender blocks while the channel is
 		// full.
 		events: make(chan core.Event, 16), done: make(chan struct{}), changed: make(chan struct{}),
@@ -215,7 +215,7 @@ func (r *Registrar) heartbeat(ctx context.Context, h *core.Heartbeat) {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch, req.CurrentMetadataOffset = r.registration.BrokerID, int64(h.Epoch), int64(h.Offset)
 	req.WantFence, req.WantShutdown = h.WantFence, h.WantShutDown
-	protocol.SetSuspectLogs(req, r.suspectLogs())
+	r.addReports(req)
 	for _, id := range h.Offline {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, id)
 	}

@@ -45,6 +45,7 @@ type Fetcher struct {
 	loader    *loader.Loader
 	disk      *diskspace.Disk // holds the log; writes block while it is full
 	retention snapshot.Retention
+	jumps     clock.JumpMeter
 	// snapshotBytes is the number of log bytes after which a new snapshot is written.
 	snapshotBytes int64
 	// snapshotInterval is the time after which new records cause a snapshot. Zero disables that.
@@ -203,7 +204,7 @@ func (f *Fetcher) sendFetch(ctx context.Context, address kafka.Endpoint, peer bo
 		protocol.SetRelayedProblems(req, foreignProblems(req.ReplicaID))
 	}
 	sent := time.Now()
-	protocol.SetWallClock(req, sent.UnixMilli())
+	protocol.SetWallClock(req, sent.UnixMilli(), f.jumps.Ms())
 	body, err := f.exchange(ctx, address, peer, req)
 	if err != nil {
 		return core.Fetched{Address: address, Err: err}

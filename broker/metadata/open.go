@@ -10,6 +10,7 @@ import (
 
 	"kvorum/broker/metadata/core"
 	"kvorum/config"
+	"kvorum/internal/clock"
 	"kvorum/internal/diskspace"
 	"kvorum/internal/kafka"
 	"kvorum/internal/vfs"
@@ -77,6 +78,7 @@ func Open(cfg Config) (*Fetcher, error) {
 		learned: cfg.Learned, contact: cfg.Contact, successor: cfg.Successor, logger: cfg.Logger,
 		dir: dir, store: store, snapshots: snapshots, disk: cfg.Disk, applied: &appliedLog{Store: store},
 		snapshotBytes: metadataCfg.SnapshotBytes, snapshotInterval: metadataCfg.SnapshotInterval, snapshotAt: time.Now(),
+		jumps:     clock.NewJumpMeter(),
 		retention: snapshot.Retention{MaxBytes: metadataCfg.RetentionBytes, MaxAgeMs: metadataCfg.Retention.Milliseconds()},
 		caughtUp:  make(chan struct{}), following: make(chan struct{}), unreachable: make(chan struct{}), silent: map[kafka.Endpoint]bool{},
 	}

@@ -218,7 +218,8 @@ func (f *Fetcher) makeSnapshot() error {
 	if err := f.saveSnapshot(im); err != nil {
 		return err
 	}
-	now := time.Now().UnixMilli() // Retention compares it with the timestamps of records.
+	// Retention compares the time with the timestamps of records, so it must be one that the active controller's clock has reached too.
+	now := min(time.Now().UnixMilli()-f.jumps.Ms(), im.At().TimestampMs)
 	for {
 		start, deleted, err := f.snapshots.Expire(f.retention, now, f.store.LogBytes())
 		if err != nil {
@@ -228,7 +229,7 @@ func (f *Fetcher) makeSnapshot() error {
 			return err
 		}
 		if !deleted {
-			return f.snapshots.Purge(now)
+			return f.snapshots.Purge(time.Now().UnixMilli())
 		}
 		periodic.BrokerLogTrim.Done()
 	}

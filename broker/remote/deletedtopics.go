@@ -56,7 +56,7 @@ func (d *deletedTopics) apply(created, deleted []kafka.TopicID) {
 			delete(topics, id)
 		}
 		for _, id := range deleted {
-			topics.Deleted(id, d.cfg.RestoreWindow.Milliseconds())
+			topics.Deleted(id, d.cfg.RestoreWindow().Milliseconds())
 		}
 	})
 }
@@ -74,7 +74,7 @@ func (d *deletedTopics) advance(absent map[kafka.TopicID]bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
-	d.topics.Advance(now.Sub(d.advancedAt).Milliseconds(), d.cfg.RestoreWindow.Milliseconds(), absent)
+	d.topics.Advance(now.Sub(d.advancedAt).Milliseconds(), d.cfg.RestoreWindow().Milliseconds(), absent)
 	if d.advancedAt = now; now.Sub(d.savedAt) >= aging.Scale(countdownSaveInterval) {
 		d.save()
 	}

@@ -119,7 +119,8 @@ func (f *fixture) start() {
 		Disks: func() []diskspace.Status {
 			return []diskspace.Status{{Directory: "/data", Free: 100_000, Growth: diskspace.Growth{Bytes: 1000, Period: time.Minute}}}
 		},
-		Interval: 30 * time.Second, RestoreWindow: restoreWindow, MaxCustomBytes: 128, CopyWindow: quota.DefaultWindow,
+		Interval: 30 * time.Second, MaxCustomBytes: 128, CopyWindow: quota.DefaultWindow,
+		RestoreWindow: func() time.Duration { return restoreWindow },
 		DeletedTopics: f.dirs.Values(sidecar.DeletedTieredTopics), Random: rand.Reader, Logger: slog.New(slog.DiscardHandler),
 	}, config.RemoteTuning{CopierThreads: 2, ExpirationThreads: 2})
 	ctx, cancel := context.WithCancel(f.Context())

@@ -79,8 +79,8 @@ type Config struct {
 	Disks func() []diskspace.Status
 	// Interval is how often retention is applied (remote.log.manager.task.interval.ms).
 	Interval time.Duration
-	// RestoreWindow is how long the segments of a deleted topic are retained.
-	RestoreWindow time.Duration
+	// RestoreWindow returns how long the segments of a deleted topic are retained.
+	RestoreWindow func() time.Duration
 	// MaxCustomBytes limits the custom metadata of a segment.
 	MaxCustomBytes int
 	// UploadBytesPerSecond is the plugin's limit on uploads, which applies in addition to the copy quota. 0 means no limit.

@@ -190,7 +190,6 @@ func TestRestoredLogIsOpenedOnceItsDirectoryCanBeRenamed(t *testing.T) {
 		w.createLocalTopic("a", 1)
 		w.mustProduce("a", 3)
 		freeSpace := w.failRenames("-delete")
-		w.ps.keepDeleted = time.Hour
 		w.publish(&record.RemoveTopicRecord{TopicID: topicID("a")})
 		w.createLocalTopic("a", 1)
 		wantCode(t, w.produce(ProduceOptions{Acks: 1}, "a", 1).Err, errcode.KafkaStorageError)

@@ -56,8 +56,6 @@ type Config struct {
 	SlowFollower time.Duration
 	// Faults may be nil.
 	Faults FaultMonitor
-	// KeepDeleted is how long the logs of deleted topics are retained (kvorum.topic.restore.window.ms).
-	KeepDeleted time.Duration
 	// ThrottleWindow is the window over which the rates of throttled replicas are measured (replication.quota.window.num and
 	// replication.quota.window.size.seconds).
 	ThrottleWindow quota.Window
@@ -114,7 +112,6 @@ type Partitions struct {
 	journal                          *journal
 	truncationGuard                  *rebuild.TruncationGuard
 	repairer                         *repair.Repairer
-	keepDeleted                      time.Duration
 	rebuilder                        *rebuild.Rebuilder
 
 	image  atomic.Pointer[image.Image] // last published image
@@ -141,7 +138,7 @@ func New(c Config) *Partitions {
 		self: c.Self, dirs: c.Dirs, static: c.Static, resolver: c.Resolver, clock: c.Clock, started: now, steady: clock.SteadyFrom(now), logger: c.Log,
 		lagMaxMs: c.LagMax.Milliseconds(), controller: c.Controller, brokerEpoch: c.BrokerEpoch,
 		isrs: newReports(), dirAssignments: newReports(), newTier: c.Tier, rackAware: c.RackAware,
-		acksAll: c.AcksAllWhileUnconfirmed, keepDeleted: c.KeepDeleted, checkWritable: c.CheckWritable,
+		acksAll: c.AcksAllWhileUnconfirmed, checkWritable: c.CheckWritable,
 		faults: c.Faults, scheduler: c.Scheduler,
 		slowFollowerMs: c.SlowFollower.Milliseconds(), sampled: sampledPartitions{wake: make(chan struct{}, 1)},
 		hosted: map[kafka.TopicPartition]*Partition{}, coldAdded: make(chan struct{}, 1), published: make(chan struct{}),

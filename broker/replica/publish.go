@@ -52,7 +52,7 @@ func (ps *Partitions) Publish(c *image.Changes, im *image.Image) {
 				deleted = append(deleted, g.TopicPartition)
 			}
 		}
-		return errors.Join(ps.dirs.Stray(strays...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.keepDeleted.Milliseconds(), kept...))
+		return errors.Join(ps.dirs.Stray(strays...), ps.dirs.Delete(deleted...), ps.dirs.DeleteAndRetain(ps.restoreWindow().Milliseconds(), kept...))
 	})
 }
 
@@ -101,7 +101,7 @@ func (ps *Partitions) publish(c *image.Changes, im *image.Image, removeLogs func
 				changed = append(changed, a)
 			case hosts(p.Old, ps.self):
 				g := removedLog{TopicPartition: kafka.TopicPartition{Topic: t.Old.Name, Partition: p.ID}, topicID: t.Old.ID}
-				if t.New == nil && ps.keepDeleted > 0 {
+				if t.New == nil && ps.restoreWindow() > 0 {
 					g.kept = RetainedInfo(before, t.Old, p.ID, p.Old)
 				}
 				g.needed = t.New != nil && !ps.departure(g.TopicPartition, p.Old).MayDelete()

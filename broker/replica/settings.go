@@ -4,11 +4,13 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	"kvorum/broker/replica/rebuild"
 	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/retentionhold"
 )
@@ -32,21 +34,20 @@ type settings struct {
 
 // nodeLayers caches the broker-level config layers, together with the stored configs from which they were built.
 type nodeLayers struct {
-	own, cluster *image.ResourceConfig
-	layers       config.Layers
-	plain        func() *setting
+	sources brokerdefaults.Sources
+	layers  config.Layers
+	plain   func() *setting
 }
 
-func newNodeLayers(own, cluster *image.ResourceConfig, layers config.Layers) *nodeLayers {
-	return &nodeLayers{own, cluster, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
+func newNodeLayers(sources brokerdefaults.Sources, layers config.Layers) *nodeLayers {
+	return &nodeLayers{sources, layers, sync.OnceValue(func() *setting { return newSetting(layers, nil) })}
 }
 
 // ReplaceLayers applies the broker configs of the last published image again, after more of their placeholders have been resolved. It must not run
 // concurrently with Publish.
 func (ps *Partitions) ReplaceLayers(layers config.Layers) {
 	im := ps.image.Load()
-	own, cluster := ps.brokerConfigs(im)
-	ps.layers.Store(newNodeLayers(own, cluster, layers))
+	ps.layers.Store(newNodeLayers(brokerdefaults.SourcesOf(im, kafka.NodeID(ps.self)), layers))
 	set, everything := ps.newSettings(im), image.Diff(image.Empty(), im)
 	ps.recordUnflushed(everything, set)
 	ps.lastSettings.Store(set)
@@ -55,16 +56,14 @@ func (ps *Partitions) ReplaceLayers(layers config.Layers) {
 	ps.rebuilder.SetRate(layers.Number(rebuild.RateConfig))
 }
 
-func (ps *Partitions) brokerConfigs(im *image.Image) (own, cluster *image.ResourceConfig) {
-	return im.Config(image.Resource{Type: image.ResourceBroker, Name: strconv.Itoa(int(ps.self))}), im.Config(image.Resource{Type: image.ResourceBroker})
-}
+// restoreWindow returns how long the logs of deleted topics are retained.
+func (ps *Partitions) restoreWindow() time.Duration { return ps.layers.Load().layers.RestoreWindow() }
 
 func (ps *Partitions) newSettings(im *image.Image) *settings {
-	own, cluster := ps.brokerConfigs(im)
 	known := ps.layers.Load()
-	if known == nil || known.own != own || known.cluster != cluster {
-		layers, _ := im.ResolvedLayers(kafka.NodeID(ps.self), ps.static, ps.resolver) // the broker reports ignored configs elsewhere
-		known = newNodeLayers(own, cluster, layers)
+	if sources := brokerdefaults.SourcesOf(im, kafka.NodeID(ps.self)); known == nil || known.sources != sources {
+		layers, _ := brokerdefaults.Layers(im, kafka.NodeID(ps.self), ps.static, ps.resolver) // the broker reports ignored configs elsewhere
+		known = newNodeLayers(sources, layers)
 		ps.layers.Store(known)
 	}
 	return &settings{image: im, layers: known.layers, plain: known.plain, topics: map[string]*setting{}}
@@ -111,7 +110,7 @@ func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settin
 			topics[resource.Name] = true
 		case resource.Type == image.ResourceBroker && (resource.Name == "" || resource.Name == strconv.Itoa(int(ps.self))):
 			all = true
-		case resource == retentionhold.Resource():
+		case resource == retentionhold.Resource(), resource == brokerdefaults.Resource():
 			all = true
 		}
 	}

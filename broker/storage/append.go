@@ -43,18 +43,20 @@ type appendSummary struct {
 	size          int64
 	first, last   kafka.Offset
 	maxTimestamp  int64
-	hasProducerID bool // at least one batch has a producer ID or is a producer barrier
+	earliestMs    int64 // the lowest among the largest timestamps of the batches
+	hasProducerID bool  // at least one batch has a producer ID or is a producer barrier
 	epoch         kafka.LeaderEpoch
 }
 
 func (r *appendSummary) add(v batch.View) {
 	if r.batches == 0 {
-		r.first, r.maxTimestamp, r.epoch = v.BaseOffset(), v.MaxTimestamp(), v.Epoch()
+		r.first, r.maxTimestamp, r.earliestMs, r.epoch = v.BaseOffset(), v.MaxTimestamp(), v.MaxTimestamp(), v.Epoch()
 	}
 	r.batches++
 	r.size += int64(v.Size())
 	r.last = v.LastOffset()
 	r.maxTimestamp = max(r.maxTimestamp, v.MaxTimestamp())
+	r.earliestMs = min(r.earliestMs, v.MaxTimestamp())
 	r.hasProducerID = r.hasProducerID || producer.AffectedBy(v)
 	r.epoch = max(r.epoch, v.Epoch())
 }
@@ -198,8 +200,8 @@ func (l *Log) append(records []byte, r appendSummary, o AppendOptions) (Appended
 	l.noteAppend(s, records, r, c.FlushMessages)
 	l.end.Store(int64(r.last) + 1)
 	s.writes.Add(s.size.Load(), o.NowMs)
+	s.noteArrival(o.NowMs, r.earliestMs)
 	s.size.Add(r.size)
-	s.modified = o.NowMs
 	return a, nil
 }
 

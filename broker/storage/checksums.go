@@ -60,7 +60,7 @@ func (d *derivedFiles) saveManifest(closed bool) error {
 // record updates the segment's entry in the manifest. A corrupt segment retains its sealed size until the repair.
 func (s *segment) record(m *manifest.Manifest, sealed bool) {
 	e := manifest.Segment{Sealed: sealed, Size: s.size.Load(), Offsets: s.offsets.Sum(), Times: s.times.Sum(), Largest: s.largest, Aborted: s.aborted.Sum()}
-	e.Inherited = s.aborted.Inherited.Load()
+	e.Inherited, e.ArrivalMs, e.LagMs = s.aborted.Inherited.Load(), s.arrival.ms.Load(), s.arrival.lagMs.Load()
 	if s.unread != nil || e.Offsets == index.NoSum || e.Times == index.NoSum {
 		e.Offsets, e.Times, e.Largest = index.NoSum, index.NoSum, index.NoTime
 	}

@@ -242,7 +242,8 @@ func (c *cleaning) rewrite(base kafka.Offset, group []*segment, skipped int64, f
 	if err != nil {
 		return nil, errors.Join(err, s.remove())
 	}
-	s.modified, s.createdMs = group[len(group)-1].modified, group[len(group)-1].createdMs
+	s.inheritArrival(group...)
+	s.createdMs = group[len(group)-1].createdMs
 	return s, nil
 }
 

@@ -155,7 +155,7 @@ func (l *loader) applyManifest(all []*segment) ([]*segment, error) {
 		if err := errors.Join(logfile.Write(l.dir.FS, s.log.Name(), nil), l.dir.Sync()); err != nil {
 			return nil, err
 		}
-		s.modified = all[i+1].modified
+		s.arrival.ms.Store(all[i+1].arrival.ms.Load())
 		all = slices.Insert(all, i+1, s)
 	}
 	l.remotePrefix = l.tiered != manifest.Untiered && len(all) > 0 && o.LogStart < all[0].base

@@ -53,7 +53,10 @@ func (l *loader) openSegments() ([]*segment, error) {
 			return nil, err
 		}
 		s.size.Store(info.Size())
-		s.modified = info.ModTime().UnixMilli()
+		s.arrival.ms.Store(info.ModTime().UnixMilli())
+		if info.Size() > 0 {
+			s.arrival.lagMs.Store(unknownLagMs)
+		}
 		l.restoredNs = restoredNs(info)
 		all = append(all, s)
 	}
@@ -101,6 +104,10 @@ func (l *loader) expectIndexes(all []*segment) error {
 		switch e, ok := l.dir.manifest.Segment(s.base); {
 		case ok && (e.Sealed || e.Size == s.size.Load()):
 			s.recorded = &e
+			if e.ArrivalMs != 0 {
+				s.arrival.ms.Store(e.ArrivalMs)
+				s.arrival.lagMs.Store(e.LagMs)
+			}
 			s.aborted.Expect(e.Aborted)
 			s.aborted.Inherited.Store(e.Inherited)
 			s.expect(e)

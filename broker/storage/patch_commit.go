@@ -195,7 +195,8 @@ func (r *SegmentRepair) swap(s *segment, purgedEnd kafka.Offset, nowMs int64) er
 // replace implements swap. After an error, the log must go offline.
 func (r *SegmentRepair) replace(s *segment) error {
 	l, old := r.l, r.old.segment
-	s.aborted, s.modified, s.createdMs = old.aborted, old.modified, old.createdMs
+	s.aborted, s.createdMs = old.aborted, old.createdMs
+	s.inheritArrival(old)
 	l.derived.retryAborted() // No read of the repaired segment may get an earlier failure.
 	next := slices.Clone(*l.segments.Load())
 	next[slices.Index(next, old)] = s

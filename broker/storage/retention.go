@@ -96,7 +96,7 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 	if !l.tiering.IsLocal() || limit <= proven {
 		return 0, 0, nil
 	}
-	if n, err = policy.CountExpired(segmentAges{l, all[proven:]}, limit-proven, nowMs); n == 0 || err != nil {
+	if n, err = policy.CountExpired(segmentAges{l, all[proven:], nowMs}, limit-proven, nowMs); n == 0 || err != nil {
 		return 0, 0, err
 	}
 	if n += proven; n == len(all) {
@@ -107,23 +107,20 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 
 // segmentAges implements deletion.Segments.
 type segmentAges struct {
-	l   *Log
-	all []*segment
+	l     *Log
+	all   []*segment
+	nowMs int64
 }
 
 func (s segmentAges) Len() int          { return len(s.all) }
 func (s segmentAges) Bytes(i int) int64 { return s.all[i].size.Load() }
 
-// WrittenMs takes a segment that compaction has emptied to be no younger than the next records. Its modification time comes from this node's clock alone,
-// and would hold up retention for as long as that clock was ahead.
+// WrittenMs returns the largest timestamp of a segment, or its arrival if that is later. An arrival in the future comes from a clock that was ahead, and would
+// hold up retention for as long. Records arrive in order, so the next plausible arrival replaces it.
 func (s segmentAges) WrittenMs(i int) (int64, error) {
-	own, err := s.l.lastWritten(s.all[i])
-	next := slices.IndexFunc(s.all[i:], func(later *segment) bool { return later.size.Load() > 0 })
-	if err != nil || next <= 0 {
-		return own, err
-	}
-	later, err := s.l.lastWritten(s.all[i+next])
-	return min(own, later), err
+	plausible := slices.IndexFunc(s.all[i:], func(later *segment) bool { return later.arrival.ms.Load() <= s.nowMs })
+	t, err := s.l.timeOf(s.all[i])
+	return max(t.Timestamp, s.all[i+max(plausible, 0)].arrival.ms.Load()), err
 }
 
 // RetentionBlocked reports whether a future timestamp in the oldest local segment stops the time limit. A leader with a fast clock writes such timestamps
@@ -140,12 +137,12 @@ func (l *Log) RetentionBlocked(nowMs int64) (bool, error) {
 	if l.check() != nil || policy.Ms < 0 || sizeOf(all) == 0 {
 		return false, nil
 	}
-	writtenMs, err := segmentAges{l, all}.WrittenMs(0)
+	writtenMs, err := segmentAges{l, all, nowMs}.WrittenMs(0)
 	if err != nil {
 		return false, l.searchFailed(err)
 	}
 	if local { // See localAge.
-		writtenMs = min(writtenMs, all[0].modified)
+		writtenMs = min(writtenMs, all[0].arrival.ms.Load())
 	}
 	return policy.BlockedBy(writtenMs, nowMs), nil
 }
@@ -229,7 +226,7 @@ func (l *Log) expiredBelow(at kafka.Offset, policy deletion.Policy, young kafka.
 	all := *l.segments.Load()
 	for _, s := range all[:floor(all, at-1)+1] { // The search for young has skipped the records whose age is unknown.
 		t, err := l.timeOf(s)
-		if err != nil || (t.Timestamp < 0 || s.unread != nil) && !policy.TooOld(s.modified, nowMs) {
+		if err != nil || (t.Timestamp < 0 || s.unread != nil) && !policy.TooOld(s.arrival.ms.Load(), nowMs) {
 			return false, err
 		}
 	}
@@ -285,16 +282,6 @@ func (l *Log) countCommitted(all []*segment) int {
 		n++
 	}
 	return n
-}
-
-// lastWritten returns the largest timestamp of a segment, or the file's modification time if the records have no timestamps
-// (LogSegment.largestTimestamp). If some records are unreadable, it returns the later of the two.
-func (l *Log) lastWritten(s *segment) (int64, error) {
-	t, err := l.timeOf(s)
-	if err != nil || t.Timestamp >= 0 && s.unread == nil {
-		return t.Timestamp, err
-	}
-	return max(t.Timestamp, s.modified), nil
 }
 
 // deleteFirst removes the first n segments from the log. At least one segment must remain. The log start offset does not change.

@@ -161,7 +161,7 @@ func TestEmptiedSegmentDoesNotHoldUpRetention(t *testing.T) {
 	if first.size.Load() > 0 {
 		t.Fatal("compaction has not emptied the first segment")
 	}
-	first.modified = testNow + 3_600_000 // The clock was an hour ahead.
+	first.arrival.ms.Store(testNow + 3_600_000) // The clock was an hour ahead.
 	if _, err := applyRetention(c.l, testNow+2000); err != nil || c.l.LogStart() != 2 {
 		t.Errorf("the log starts at %d, want 2: %v", c.l.LogStart(), err)
 	}

@@ -33,6 +33,8 @@ type segment struct {
 	// it leaves the file empty.
 	synced atomic.Int64
 
+	arrival arrival
+
 	recent recent.Batches // empty once the segment is sealed
 	writes recent.Writes
 
@@ -55,7 +57,6 @@ type segment struct {
 	first        int64           // timestamp of the first batch, or noFirst
 	unread       error           // corruption because of which largest may be too small
 	unindexed    error           // like unread, and the indexes also lack the batches after the corruption
-	modified     int64           // time of the last append in milliseconds
 	reserved     int64           // known end of the preallocated space; see reserve
 	copies       []stateCopy     // oldest first; empty once the segment is sealed
 
@@ -71,13 +72,15 @@ const noFirst = math.MinInt64
 // part of the log yet.
 func newSegment(dir *partitionDir, base kafka.Offset, extra string, nowMs int64) *segment {
 	at := func(suffix string) *filecache.File { return dir.file(logfile.Name(base, suffix+extra)) }
-	return &segment{
+	s := &segment{
 		base: base, log: at(logfile.Log),
 		offsets: index.NewOffset(at(logfile.Index), base),
 		times:   index.NewTime(at(logfile.TimeIndex), base),
 		aborted: index.NewTxn(at(logfile.TxnIndex), base),
-		largest: index.NoTime, createdMs: nowMs, modified: nowMs, first: noFirst,
+		largest: index.NoTime, createdMs: nowMs, first: noFirst,
 	}
+	s.arrival.ms.Store(nowMs)
+	return s
 }
 
 // freshSegment returns an empty segment that has no files yet. The first append calls prepare and then creates the log file. The index files are

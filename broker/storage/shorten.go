@@ -56,7 +56,7 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	policy := selected.policy
 	if policy.Ms >= 0 && start == l.LogStart() { // The search skips the records that an unproven log start offset hides.
 		// If corruption hides the age of the records, only the other rules apply.
-		if found, err := l.OffsetForTimestamp(nowMs - policy.Ms); err == nil {
+		if found, err := l.OffsetForTimestamp(max(nowMs-policy.Ms, 0) - (*l.segments.Load())[0].arrival.lagMs.Load()); err == nil {
 			firstUnexpired = found
 		}
 	}
@@ -87,8 +87,8 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	return x, err
 }
 
-// keepUntimed shrinks x to exclude records that only retention.ms would delete but that have no timestamp, because their age is unknown (see
-// lastWritten). The age of everything after a corrupt batch is also unknown.
+// keepUntimed shrinks x to exclude records that only retention.ms would delete but that have no timestamp, because their age is unknown.
+// The age of everything after a corrupt batch is also unknown.
 func (l *Log) keepUntimed(x Excess) (Excess, error) {
 	f, err := x.segment.log.Acquire()
 	if err != nil {

@@ -46,6 +46,14 @@ func MemorySlice(batches []byte) Slice {
 // Len returns the length in bytes.
 func (s Slice) Len() int { return int(s.length) }
 
+// ArrivalMs returns a time by which the batches had reached the cluster, or 0 if they were read from memory.
+func (s Slice) ArrivalMs() int64 {
+	if s.segment == nil {
+		return 0
+	}
+	return s.segment.arrival.ms.Load()
+}
+
 // Next returns the offset after the last batch. It reads every batch header. The Slice must not be empty.
 func (s Slice) Next() (kafka.Offset, error) {
 	next := s.Base

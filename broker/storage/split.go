@@ -166,7 +166,7 @@ func (c *cleaning) swapSplit(old, tail *segment, size int64) (head *segment, err
 func (s *segment) prefix(dir *partitionDir, size int64) *segment {
 	p := newSegment(dir, s.base, "", s.createdMs)
 	p.size.Store(size)
-	p.modified = s.modified
+	p.inheritArrival(s)
 	p.expect(manifest.Segment{Offsets: s.offsets.Sum(), Times: s.times.Sum(), Largest: s.largest})
 	p.aborted.Expect(s.aborted.Sum())
 	p.aborted.Inherited.Store(s.aborted.Inherited.Load())

@@ -106,12 +106,11 @@ func (t *Tiering) expireStranded(nowMs int64) error {
 	}
 	expired := c.RetentionBytes >= 0 && sizeOf(all) >= c.RetentionBytes
 	if !expired && c.RetentionMs >= 0 {
-		written, err := l.lastWritten(all[0])
+		written, err := segmentAges{l, all, nowMs}.WrittenMs(0)
 		if err != nil {
 			return l.searchFailed(err)
 		}
-		// Producers choose the timestamps, so old ones in the first segment prove nothing about earlier records. Its modification time does.
-		expired = nowMs-max(written, all[0].modified) > c.RetentionMs
+		expired = nowMs-written > c.RetentionMs
 	}
 	if !expired {
 		return nil

@@ -35,9 +35,9 @@ func (t *Tiering) Layout() tier.Layout {
 	for i, s := range all {
 		largest, err := l.timeOf(s)
 		if err != nil || s.unread != nil {
-			largest.Timestamp = max(largest.Timestamp, s.modified)
+			largest.Timestamp = max(largest.Timestamp, s.arrival.ms.Load())
 		}
-		layout.Segments[i] = tier.LocalSegment{Base: s.base, Size: s.size.Load(), MaxTimestampMs: largest.Timestamp, ModifiedMs: s.modified}
+		layout.Segments[i] = tier.LocalSegment{Base: s.base, Size: s.size.Load(), MaxTimestampMs: largest.Timestamp, ArrivalMs: s.arrival.ms.Load()}
 		if s.corrupt() { // An upload must not skip a missing segment as empty.
 			layout.Segments[i].Size = max(s.size.Load(), 1)
 		}

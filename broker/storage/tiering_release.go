@@ -31,7 +31,7 @@ func (t *Tiering) Evictable() (segments []CopiedSegment) {
 		return nil
 	}
 	for i := range max(floor(all, min(kafka.Offset(t.copied.Load()), l.HighWatermark())), 0) {
-		segments = append(segments, CopiedSegment{End: all[i+1].base, WrittenMs: all[i].modified, Size: all[i].size.Load()})
+		segments = append(segments, CopiedSegment{End: all[i+1].base, WrittenMs: all[i].arrival.ms.Load(), Size: all[i].size.Load()})
 	}
 	return segments
 }

@@ -97,12 +97,12 @@ func (t *Tiering) expiredLocalEnd(nowMs int64) (kafka.Offset, error) {
 	return all[n].base, nil
 }
 
-// localAge returns the time since a segment's last record. A timestamp in the future would keep all later segments on disk, so the file's modification
-// time replaces it.
+// localAge returns the time since a segment's last record. A timestamp in the future would keep all later segments on disk, so the arrival
+// replaces it.
 func (t *Tiering) localAge(s *segment, nowMs int64) (int64, error) {
-	written, err := t.log.lastWritten(s)
+	written, err := segmentAges{t.log, []*segment{s}, nowMs}.WrittenMs(0)
 	if written > nowMs {
-		written = s.modified
+		written = s.arrival.ms.Load()
 	}
 	return nowMs - written, err
 }

@@ -36,7 +36,7 @@ func TestRetentionAfterTieringConfigsWereRemoved(t *testing.T) {
 			if x.open(); !c.deleted {
 				x.ConfirmTopic()
 			}
-			(*x.segments.Load())[0].modified = testNow + c.modifiedMs
+			(*x.segments.Load())[0].arrival.ms.Store(testNow + c.modifiedMs)
 			x.SetHighWatermark(40)
 			x.wantStarts(0, 20)
 			for range 2 {

@@ -43,8 +43,8 @@ type Config struct {
 	// applied, and false if there is no such replica.
 	SetAside  *setaside.Store
 	Requested func(kafka.TopicPartition, kafka.TopicID) (deletion.Proof, bool)
-	// RestoreWindow is kvorum.topic.restore.window.ms.
-	RestoreWindow time.Duration
+	// RestoreWindow returns kvorum.topic.restore.window.ms.
+	RestoreWindow func() time.Duration
 	// Image returns the image that the broker has applied. WithImage calls a function with that image, and applies no other image in the meantime.
 	Image     func() *image.Image
 	WithImage func(func(*image.Image))
@@ -138,7 +138,7 @@ func (c *Collector) collectDeleted(ctx context.Context, strays []storage.SetAsid
 		}
 		plan := c.planDeleted(strays, im)
 		c.cfg.Logger.Info("found the deletion of the topics of stray logs", "removed", len(plan.remove), "retained", len(plan.retain))
-		return errors.Join(c.cfg.Dirs.Strays.Remove(plan.remove...), c.cfg.Dirs.Strays.Retain(c.cfg.RestoreWindow.Milliseconds(), plan.retain))
+		return errors.Join(c.cfg.Dirs.Strays.Remove(plan.remove...), c.cfg.Dirs.Strays.Retain(c.cfg.RestoreWindow().Milliseconds(), plan.retain))
 	})
 }
 
@@ -172,7 +172,7 @@ func (c *Collector) planDeleted(strays []storage.SetAside, im *image.Image) dele
 		key, last := partitionKey{a.TopicID, a.Partition}, found.partitions[a.Partition]
 		evidence := deletion.TopicDeletion{
 			LeaderEpoch: kafka.NoEpoch,
-			WindowMs:    c.cfg.RestoreWindow.Milliseconds(), KnownMs: time.Since(found.at).Milliseconds(),
+			WindowMs:    c.cfg.RestoreWindow().Milliseconds(), KnownMs: time.Since(found.at).Milliseconds(),
 		}
 		if last != nil {
 			evidence.Purged = purged.Covers(last)

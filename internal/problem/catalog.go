@@ -48,6 +48,7 @@ var catalog = map[Kind]entry{
 	RetentionUnconfirmed:    warns("docs/operate/retention.md#health-findings"),
 	DeletedUnconfirmed:      fails("docs/operate/retention.md#health-findings"),
 	RetentionDefaultsDiffer: fails("docs/operate/retention.md#health-findings"),
+	BrokerDefaultsDiffer:    warns("docs/operate/retention.md#health-findings"),
 	ClockAhead:              warns("docs/operate/retention.md#health-findings"),
 	FutureTimestamps:        warns("docs/operate/retention.md#future-timestamps"),
 	PrefixMissing:           fails("docs/operate/retention.md#replica-rebuilds"),

@@ -12,6 +12,8 @@ const (
 	DeletedUnconfirmed Kind = "deleted-unconfirmed"
 	// PrefixMissing is a replica that lacks its earliest records, which another replica retains.
 	PrefixMissing Kind = "prefix-missing"
+	// BrokerDefaultsDiffer is a default that deletes something, and that has different values in the brokers' server.properties.
+	BrokerDefaultsDiffer Kind = "broker-defaults-differ"
 	// RetentionDefaultsDiffer is a replica that has deleted records under its broker's own default retention, which is shorter than another replica's.
 	RetentionDefaultsDiffer Kind = "retention-defaults-differ"
 	// ReplicaRebuilding is a follower that may have missed tombstones or transaction markers, and is being replaced with a copy of the leader's log.

@@ -7,7 +7,6 @@ package balancerstate
 import (
 	"errors"
 	"slices"
-	"strconv"
 
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -82,8 +81,8 @@ const PauseKey = "paused"
 // The tables.
 var (
 	Pauses        = statetable.New[string, Pause]("balancer", func(k string) string { return k }, parsePauseKey)
-	Maintenances  = statetable.New[kafka.BrokerID, Maintenance]("balancer.maintenance", formatBroker, parseBroker)
-	Decommissions = statetable.New[kafka.BrokerID, Decommission]("balancer.decommissions", formatBroker, parseBroker)
+	Maintenances  = statetable.New[kafka.BrokerID, Maintenance]("balancer.maintenance", statetable.FormatBroker, statetable.ParseBroker)
+	Decommissions = statetable.New[kafka.BrokerID, Decommission]("balancer.decommissions", statetable.FormatBroker, statetable.ParseBroker)
 	Moves         = statetable.New[statetable.Partition, Move]("balancer.moves", statetable.FormatPartition, statetable.ParsePartition)
 )
 
@@ -92,13 +91,6 @@ func parsePauseKey(key string) (string, error) {
 		return "", errors.New("unknown key")
 	}
 	return key, nil
-}
-
-func formatBroker(id kafka.BrokerID) string { return strconv.Itoa(int(id)) }
-
-func parseBroker(key string) (kafka.BrokerID, error) {
-	id, err := strconv.ParseInt(key, 10, 32)
-	return kafka.BrokerID(id), err
 }
 
 // IsTransient reports whether a config record holds balancer state that refers to the brokers or reassignments of this cluster, and must therefore not

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/statetable"
 )
 
 // Kafka's replication throttle configs. Topic configs list the throttled replicas, and broker configs hold the rate that they share.
@@ -24,7 +25,7 @@ const (
 
 // ThrottledReplica returns the balancer's entry for a replica in a list of throttled replicas.
 func ThrottledReplica(partition kafka.PartitionID, broker kafka.BrokerID) string {
-	return replicaMark + strconv.Itoa(int(partition)) + ":" + formatBroker(broker)
+	return replicaMark + strconv.Itoa(int(partition)) + ":" + statetable.FormatBroker(broker)
 }
 
 // OwnsThrottledReplica reports whether the balancer wrote an entry of a list of throttled replicas.

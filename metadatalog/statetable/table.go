@@ -49,6 +49,15 @@ func ParsePartition(key string) (Partition, error) {
 	return Partition{id, kafka.PartitionID(n)}, cmp.Or(topicErr, partitionErr)
 }
 
+// FormatBroker returns the key of a broker's entry.
+func FormatBroker(id kafka.BrokerID) string { return strconv.Itoa(int(id)) }
+
+// ParseBroker is the inverse of FormatBroker.
+func ParseBroker(key string) (kafka.BrokerID, error) {
+	id, err := strconv.ParseInt(key, 10, 32)
+	return kafka.BrokerID(id), err
+}
+
 // Resource returns the config resource that holds the table.
 func (t Table[K, V]) Resource() image.Resource {
 	return image.Resource{Type: image.ResourceController, Name: t.name}

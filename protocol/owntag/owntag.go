@@ -37,6 +37,9 @@ const (
 	// SparseEnd is a field of a response to a follower. At the top level it is empty, and states that the leader explains the gaps in its records. In a
 	// partition, it holds the offset up to which gaps are legal, as 8 bytes. Without that field, the partition's records have no gap.
 	SparseEnd = 20070
+	// Arrival is a field of a partition in a response to a follower. It holds a time by which the records had reached the cluster, as 8 bytes of milliseconds.
+	// The leader omits it for recent records.
+	Arrival = 20074
 	// History is a field of a response for the metadata log. It holds the sender's historyid.History in JSON.
 	History = 20050
 )
@@ -85,6 +88,8 @@ const (
 	// EndSessions is an empty field of AlterUserScramCredentials. It ends the sessions of the users in the request. A controller that supports it repeats the
 	// field in the response, also to a request without users.
 	EndSessions = 20071
+	// DeletingDefaults is a field of the BrokerHeartbeat request. It holds the broker's defaults that delete something, as a JSON object of strings.
+	DeletingDefaults = 20073
 )
 
 // Fields of the group and share coordinators. 0x6b76 is "kv" in ASCII.
@@ -111,6 +116,10 @@ const (
 
 // Condemned is an empty field of a segment in the checkpoint of the remote segment catalog (docs/internals/formats/remote-catalog.md).
 const Condemned = 20072
+
+// SegmentArrival is a field of a segment in __remote_log_metadata and in that checkpoint. It holds a time by which the segment's records had reached the
+// cluster, as 4 bytes of seconds.
+const SegmentArrival = 20075
 
 // Fields of metadata records.
 const (

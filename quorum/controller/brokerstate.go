@@ -5,6 +5,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -79,6 +80,7 @@ func (p *partitionPass) beginControlledShutdown(b *image.Broker) {
 // unregisterBroker removes a broker's registration.
 func (p *partitionPass) unregisterBroker(b *image.Broker) {
 	p.update(removing(b.ID), b.ID, func(part *image.Partition) bool { return inISR(b.ID)(part) || inELR(b.ID)(part) })
+	p.records = append(p.records, brokerdefaults.Record(p.img, b.ID, nil)...)
 	p.records = append(p.records, message(&record.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}))
 }
 

@@ -4,7 +4,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
+	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 )
 
@@ -57,6 +59,7 @@ func Heartbeat(in Input, req *kmsg.BrokerHeartbeatRequest) (Decision, *kmsg.Brok
 		return Decision{}, resp
 	}
 	pass := newPartitionPass(in)
+	pass.records = append(pass.records, brokerdefaults.Record(in.Image, b.ID, protocol.DeletingDefaultsIn(req))...)
 	next := nextBrokerState(in, b, req)
 	if next != stateOf(b) {
 		switch next {

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/internal/kafka"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/protocol/errcode"
@@ -49,6 +50,9 @@ func registerBroker(in Input, req *kmsg.BrokerRegistrationRequest) ([]record.Mes
 		r.LogDirs = directoryIDs(req.LogDirs)
 	}
 	pass := newPartitionPass(in)
+	if existing == nil { // Restored metadata can have the entry of another broker with this ID.
+		pass.records = append(pass.records, brokerdefaults.Record(in.Image, id, nil)...)
+	}
 	if existing != nil && existing.IncarnationID == kafka.UUID(req.IncarnationID) {
 		// The same process is registering again, to add fields that the previous metadata.version did not support.
 		r.BrokerEpoch, r.Fenced, r.InControlledShutdown = existing.Epoch, existing.Fenced, existing.InControlledShutdown

@@ -69,6 +69,13 @@ func (c *Coordinator) Close() {
 	c.tasks.Wait()
 }
 
+// SetRestoreWindow changes how long the state of a deleted topic is retained. It must not be called concurrently with itself or with Follow.
+func (c *Coordinator) SetRestoreWindow(window time.Duration) {
+	next := *c.world.Load()
+	next.RestoreWindowMs = window.Milliseconds()
+	c.world.Store(&next)
+}
+
 // Follow applies a metadata change and notifies the state machines of deleted topics. It must not be called concurrently. A partition that is still
 // loading misses the notification and finds the state of deleted topics after it has loaded. provesDeletions is false if a topic that the
 // change removes may have been lost in a quorum recovery.

@@ -34,7 +34,9 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.LastWrittenMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}
-	return Segment{Start: start, Last: end - 1, MaxTimestampMs: s.LastWrittenMs(), Epochs: l.Log.epochsOf(start, end), Size: int32(s.Size)}, true
+	return Segment{
+		Start: start, Last: end - 1, MaxTimestampMs: s.LargestTimestampMs(), Arrival: arrivalAt(s.ArrivalMs), Epochs: l.Log.epochsOf(start, end), Size: int32(s.Size),
+	}, true
 }
 
 // nextOffsetToCopy returns an offset in the local segment to copy next. It skips segments without a leader epoch.

@@ -141,7 +141,7 @@ func TestNextCopy(t *testing.T) {
 
 func TestSegmentWithoutTimestampsIsCopiedWithItsModificationTime(t *testing.T) {
 	l := leaderWith(t, first, second)
-	l.Log.Segments[0].MaxTimestampMs, l.Log.Segments[0].ModifiedMs = -1, 350
+	l.Log.Segments[0].MaxTimestampMs, l.Log.Segments[0].ArrivalMs = -1, 350
 	if s, ok := l.NextCopy(400); !ok || s.MaxTimestampMs != 350 {
 		t.Errorf("copied %+v (%t), want the timestamp 350", s, ok)
 	}

@@ -24,6 +24,7 @@ type entry struct {
 	epoch         [1]kafka.EpochStart
 	details       *details
 	size          int32
+	arrival       Arrival
 	broker        kafka.BrokerID
 	state         State
 	txnIndexEmpty bool
@@ -38,7 +39,7 @@ type details struct {
 }
 
 func newEntry(s *Segment) *entry {
-	e := &entry{id: s.ID, last: s.Last, maxTimestampMs: s.MaxTimestampMs, size: s.Size, txnIndexEmpty: s.TxnIndexEmpty, condemned: s.Condemned}
+	e := &entry{id: s.ID, last: s.Last, maxTimestampMs: s.MaxTimestampMs, arrival: s.Arrival, size: s.Size, txnIndexEmpty: s.TxnIndexEmpty, condemned: s.Condemned}
 	if len(s.Epochs) == 1 && s.Epochs[0].Start == s.Start {
 		e.epoch[0] = s.Epochs[0]
 	} else {
@@ -63,7 +64,7 @@ func (e *entry) update(s *Segment) {
 func (e *entry) segment() Segment {
 	s := Segment{
 		ID: e.id, Start: e.epoch[0].Start, Last: e.last, MaxTimestampMs: e.maxTimestampMs, EventMs: e.eventMs, Epochs: e.epoch[:],
-		Size: e.size, Broker: e.broker, State: e.state, TxnIndexEmpty: e.txnIndexEmpty, Condemned: e.condemned,
+		Arrival: e.arrival, Size: e.size, Broker: e.broker, State: e.state, TxnIndexEmpty: e.txnIndexEmpty, Condemned: e.condemned,
 	}
 	if d := e.details; d != nil {
 		s.Start, s.Epochs, s.Custom = d.start, d.epochs, d.custom

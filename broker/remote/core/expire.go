@@ -26,7 +26,7 @@ func (l Leader) NextStart(nowMs int64) kafka.Offset {
 	remoteOnly := l.Log.remoteOnlySizeFrom(l.Catalog, start)
 	for e := range l.Catalog.Extents(l.Log, start) {
 		remoteOnly -= l.Log.remoteOnlySize(e)
-		if !l.expires(e.End, e.Segment.MaxTimestampMs, remoteOnly, nowMs) {
+		if !l.expires(e.End, e.Segment.LastWrittenMs(), remoteOnly, nowMs) {
 			return start
 		}
 		start = e.End
@@ -197,7 +197,7 @@ func (l Leader) deletable(s Segment, nowMs int64) bool {
 	default:
 		// Being outside the log alone proves nothing. An empty replica that was elected has only later epochs, and a log start offset can be wrong.
 		outside := last < l.Log.Epochs[0].Epoch || s.Last < l.Log.Start
-		return outside && (l.Policy.tooOld(s.MaxTimestampMs, nowMs) || last < l.Log.Epochs[0].Epoch && planted.Is(planted.DeleteEarlierEpochs))
+		return outside && (l.Policy.tooOld(s.LastWrittenMs(), nowMs) || last < l.Log.Epochs[0].Epoch && planted.Is(planted.DeleteEarlierEpochs))
 	}
 }
 

@@ -80,6 +80,10 @@ func (s *Segment) appendFields(b []byte) []byte {
 		b[count]++
 		b = tagged.Append(b, owntag.Condemned, nil)
 	}
+	if s.Arrival != 0 {
+		b[count]++
+		b = tagged.Append(b, owntag.SegmentArrival, kbin.AppendUint32(nil, uint32(s.Arrival)))
+	}
 	return b
 }
 
@@ -123,6 +127,9 @@ func (s *Segment) readFields(in *kbin.Reader, t RecordType) {
 	tagged.Read(in, func(tag uint32, value *kbin.Reader) {
 		if tag == tagTxnIndexEmpty && t == SegmentAdded && len(value.Src) == 1 {
 			s.TxnIndexEmpty = value.Bool()
+		}
+		if tag == owntag.SegmentArrival && t == SegmentAdded && len(value.Src) == 4 {
+			s.Arrival = Arrival(value.Uint32())
 		}
 		s.Condemned = s.Condemned || tag == owntag.Condemned
 	})

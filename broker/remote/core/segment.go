@@ -3,6 +3,7 @@
 package core
 
 import (
+	"math"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -47,6 +48,7 @@ type Segment struct {
 	Start, Last kafka.Offset
 	// MaxTimestampMs is the largest record timestamp. EventMs is the time of the latest change of State, and Broker is the broker that made that change.
 	MaxTimestampMs, EventMs int64
+	Arrival                 Arrival
 	// Epochs lists the leader epochs of the segment in ascending order. The first one begins at Start, or later if DeleteRecords or compaction removed
 	// the first records before the copy.
 	Epochs []kafka.EpochStart
@@ -72,3 +74,11 @@ func (s Segment) LastEpoch() kafka.LeaderEpoch {
 	}
 	return kafka.NoEpoch
 }
+
+// Arrival is a time by which a segment's records had reached the cluster, in seconds, which keeps a catalog entry small. It is 0 for a segment of Apache Kafka.
+type Arrival uint32
+
+func arrivalAt(ms int64) Arrival { return Arrival(min(max(ms+999, 0)/1000, math.MaxUint32)) }
+
+// LastWrittenMs returns the time by which retention judges the segment.
+func (s *Segment) LastWrittenMs() int64 { return max(s.MaxTimestampMs, int64(s.Arrival)*1000) }

@@ -93,6 +93,7 @@ type metadata struct {
 	EventMs        int64                              `json:"eventTimestampMs"`
 	Epochs         map[kafka.LeaderEpoch]kafka.Offset `json:"segmentLeaderEpochs"`
 	TxnIndexEmpty  bool                               `json:"txnIdxEmpty"`
+	Arrival        core.Arrival                       `json:"kvorumArrivalSeconds,omitempty"`
 	Checksums      *checksums                         `json:"kvorum,omitempty"`
 }
 
@@ -108,7 +109,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func newMetadata(p core.Partition, s core.Segment) metadata {
 	m := metadata{
 		Start: s.Start, Last: s.Last, MaxTimestampMs: s.MaxTimestampMs, Broker: s.Broker, EventMs: s.EventMs, TxnIndexEmpty: s.TxnIndexEmpty,
-		Epochs: make(map[kafka.LeaderEpoch]kafka.Offset, len(s.Epochs)),
+		Arrival: s.Arrival, Epochs: make(map[kafka.LeaderEpoch]kafka.Offset, len(s.Epochs)),
 	}
 	m.Segment.ID, m.Segment.Partition.TopicID = kafka.UUID(s.ID), p.TopicID
 	m.Segment.Partition.Name.Topic, m.Segment.Partition.Name.Partition = p.Topic, p.Partition
@@ -205,7 +206,7 @@ func (m *Manifest) Describe() (core.Partition, core.Segment) {
 	d := &m.doc.Metadata
 	s := core.Segment{
 		ID: core.SegmentID(d.Segment.ID), Start: d.Start, Last: d.Last, MaxTimestampMs: d.MaxTimestampMs, EventMs: d.EventMs,
-		Size: int32(m.Size()), Broker: d.Broker, TxnIndexEmpty: d.TxnIndexEmpty,
+		Arrival: d.Arrival, Size: int32(m.Size()), Broker: d.Broker, TxnIndexEmpty: d.TxnIndexEmpty,
 	}
 	for _, epoch := range slices.Sorted(maps.Keys(d.Epochs)) {
 		s.Epochs = append(s.Epochs, kafka.EpochStart{Epoch: epoch, Start: d.Epochs[epoch]})

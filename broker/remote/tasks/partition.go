@@ -147,7 +147,7 @@ func (p *Partition) Survey() (Survey, bool) {
 		copied, v.Usage = c.LastCopied(s.Layout), c.Usage(s.Layout)
 		v.MissingFrom, v.Missing = c.FirstMissing(s.Layout)
 		if oldest, ok := c.Find(s.Layout, s.Layout.Start); ok && s.Leads && s.Config.Tiered {
-			v.RetentionBlocked = s.Config.Retention().BlockedBy(oldest.Segment.MaxTimestampMs, nowMs)
+			v.RetentionBlocked = s.Config.Retention().BlockedBy(oldest.Segment.LastWrittenMs(), nowMs)
 		}
 	})
 	if v.Loaded && s.Config.Tiered {

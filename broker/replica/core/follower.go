@@ -140,6 +140,8 @@ type FetchResponse struct {
 	// Note is nil if the response has none.
 	Note *deletion.Note
 	Gaps Gaps
+	// ArrivalMs is a time by which the records had reached the cluster, or 0 if they are recent or the leader does not tell.
+	ArrivalMs int64
 }
 
 // LogChange is the change that a follower makes to its log for a fetch response.
@@ -161,6 +163,8 @@ type LogChange struct {
 	UpToEpoch kafka.LeaderEpoch
 	// Gaps tells which gaps those batches may have.
 	Gaps Gaps
+	// ArrivalMs is copied from the response.
+	ArrivalMs int64
 	// HighWatermark is the value to adopt, limited to the range of the local log.
 	HighWatermark kafka.Offset
 	// Note is applied to the log last, and is the only way in which the leader advances its log start offset. It may be nil.
@@ -216,7 +220,7 @@ func (f *Follower) HandleResponse(requested FetchRequest, a FetchResponse, at Po
 func (f *Follower) follow(requested FetchRequest, a FetchResponse, at Position) LogChange {
 	f.leader, f.committed = deletion.ViewOf(a.LogStart, a.Note), a.HighWatermark
 	f.reach(at.End)
-	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, Gaps: a.Gaps, HighWatermark: a.HighWatermark, Note: a.Note}
+	d := LogChange{Append: a.Records, UpToEpoch: f.epoch, Gaps: a.Gaps, ArrivalMs: a.ArrivalMs, HighWatermark: a.HighWatermark, Note: a.Note}
 	next := deletion.Continue
 	if a.Note != nil {
 		next = at.Note.Purge.Follow(a.Note.Purge, at.End, at.Empty)

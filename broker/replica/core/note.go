@@ -50,3 +50,21 @@ func GapsIn(response, partition *kmsg.Tags) (g Gaps) {
 	}
 	return g
 }
+
+// recentMs is the age up to which a follower's own clock dates the arrival of records well enough.
+const recentMs = 5000
+
+// SetArrival adds the time by which a partition's records had reached the cluster to its tagged fields, so that copying does not restart their retention.
+func SetArrival(partition *kmsg.Tags, arrivalMs, nowMs int64) {
+	if arrivalMs > 0 && nowMs-arrivalMs > recentMs {
+		partition.Set(owntag.Arrival, binary.BigEndian.AppendUint64(nil, uint64(arrivalMs)))
+	}
+}
+
+// ArrivalIn returns what SetArrival has added, or 0.
+func ArrivalIn(partition *kmsg.Tags) int64 {
+	if value, _ := protocol.Tagged(partition, owntag.Arrival); len(value) >= 8 {
+		return max(int64(binary.BigEndian.Uint64(value)), 0)
+	}
+	return 0
+}

@@ -1,6 +1,7 @@
 package follower
 
 import (
+	"cmp"
 	"errors"
 
 	"kvorum/broker/deletion"
@@ -48,7 +49,7 @@ func ApplyChange(l *storage.Log, d core.LogChange, records []byte, nowMs int64, 
 			err = l.Gaps().Admit(records, d.Gaps.SparseEnd)
 		}
 		if err == nil {
-			err = AppendCompacted(l, source, awaited, records, d.HighWatermark, nowMs)
+			err = AppendCompacted(l, source, awaited, records, d.HighWatermark, min(nowMs, cmp.Or(d.ArrivalMs, nowMs)))
 		}
 	default:
 		err = l.Deletions().InheritCompaction(source, awaited, nil, d.HighWatermark)

@@ -105,7 +105,7 @@ func ResponseOf(p *kmsg.FetchResponseTopicPartition) core.FetchResponse {
 	return core.FetchResponse{
 		HighWatermark: kafka.Offset(p.HighWatermark), LogStart: kafka.Offset(p.LogStartOffset), Records: len(p.RecordBatches) > 0,
 		Diverging: kafka.EpochOffset{Epoch: kafka.LeaderEpoch(p.DivergingEpoch.Epoch), Offset: kafka.Offset(p.DivergingEpoch.EndOffset)},
-		Note:      core.NoteIn(&p.UnknownTags),
+		Note:      core.NoteIn(&p.UnknownTags), ArrivalMs: core.ArrivalIn(&p.UnknownTags),
 	}
 }
 

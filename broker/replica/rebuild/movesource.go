@@ -80,9 +80,9 @@ func (m *Move) copyChunk() (int, error) {
 	if future.LogEnd() < l.LogEnd() && !future.HasSpaceFor(storage.Moves, chunkBytes) {
 		return 0, errMoveFull
 	}
-	records, err := readChunk(l, future.LogEnd())
+	records, arrivalMs, err := readChunk(l, future.LogEnd(), r.client.Clock.Now().UnixMilli())
 	if err == nil {
-		err = follower.Append(future, records, l.HighWatermark(), r.client.Clock.Now().UnixMilli())
+		err = follower.Append(future, records, l.HighWatermark(), arrivalMs)
 	}
 	if err != nil {
 		return 0, err

@@ -1,6 +1,7 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -155,11 +156,12 @@ func (r *Replica) assigned() *image.Partition {
 }
 
 // readChunk reads complete batches starting at from, whether or not they are committed.
-func readChunk(l *storage.Log, from kafka.Offset) ([]byte, error) {
+func readChunk(l *storage.Log, from kafka.Offset, nowMs int64) (records []byte, arrivalMs int64, err error) {
 	s, err := l.Read(from, chunkBytes, l.LogEnd(), true)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer s.Release()
-	return s.AppendTo(nil)
+	records, err = s.AppendTo(nil)
+	return records, min(nowMs, cmp.Or(s.ArrivalMs(), nowMs)), err
 }

@@ -259,12 +259,12 @@ func AddTail(replacement, l *storage.Log, stale bool, nowMs int64) (bool, error)
 		if added > maxTail || !core.TailFits(at, l.Epochs().At(at.End-1)) {
 			return false, nil
 		}
-		records, err := readChunk(l, at.End)
+		records, arrivalMs, err := readChunk(l, at.End, nowMs)
 		if err != nil || len(records) == 0 {
 			return false, err
 		}
 		// The leader can still supply any awaited records that l lacks.
-		if err := follower.AppendCompacted(replacement, l.Deletions().Note().Compaction, deletion.Present, records, l.HighWatermark(), nowMs); err != nil {
+		if err := follower.AppendCompacted(replacement, l.Deletions().Note().Compaction, deletion.Present, records, l.HighWatermark(), arrivalMs); err != nil {
 			return false, err
 		}
 		added += len(records)

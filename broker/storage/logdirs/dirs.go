@@ -250,7 +250,9 @@ func Open(o Options) (*Dirs, error) {
 		environment: env, logs: d, tuned: make(chan struct{}, 1), early: make(chan struct{}, 1),
 		checkpoints: map[*directory]checkpoint.Offsets{}, busy: map[*storage.Log]context.CancelFunc{}, failed: map[*storage.Log]*uncleanable{},
 	}
-	d.Retention = &Retention{environment: env, logs: d, early: make(chan struct{}, 1), unconfirmed: map[*storage.Log]deletion.Policy{}}
+	d.Retention = &Retention{
+		environment: env, logs: d, jumps: clock.NewJumpMeter(), early: make(chan struct{}, 1), unconfirmed: map[*storage.Log]deletion.Policy{},
+	}
 	d.tuning.Store(&Tuning{o.RecoveryThreads, o.ProducerExpirationMs, o.Cleaner})
 	if d.o.Logger == nil {
 		d.o.Logger = slog.New(slog.DiscardHandler)

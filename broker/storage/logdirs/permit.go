@@ -26,7 +26,7 @@ type permitFunc func(*directory) (deletion.Permit, bool)
 
 // confirm requests a confirmation for everything that has been selected so far, and reports whether it obtained one.
 func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
-	requestedMs := r.wallMs()
+	requestedMs, jumpMs := r.wallMs(), r.jumps.Ms()
 	c, err := deletion.Confirmation{NowMs: requestedMs}, error(nil)
 	if r.o.Metadata != nil {
 		attempt, cancel := context.WithTimeout(ctx, confirmTimeout)
@@ -41,7 +41,7 @@ func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
 	if errors.Is(err, deletion.ErrLegacyControllers) {
 		r.failure, r.clockLead = nil, 0 // Deletions now wait for neither a controller nor another clock.
 		return func(*directory) (deletion.Permit, bool) {
-			return deletion.Permit{NowMs: requestedMs, Customary: true}, true
+			return deletion.Permit{NowMs: requestedMs - jumpMs, MaxLagMs: jumpMs, Customary: true}, true
 		}, false
 	}
 	if err != nil && r.failure == nil {
@@ -51,7 +51,7 @@ func (r *Retention) confirm(ctx context.Context) (permitFunc, bool) {
 		r.due.Store(true)
 		core := r.permits
 		return func(dir *directory) (deletion.Permit, bool) {
-			return core.Unconfirmed(dir.low(), r.wallMs(), r.nowMs())
+			return core.Unconfirmed(dir.low(), r.wallMs()-r.jumps.Ms(), r.nowMs())
 		}, false
 	}
 	maps.DeleteFunc(r.unconfirmed, func(l *storage.Log, used deletion.Policy) bool { return l.Config().Retention() == used })
@@ -112,9 +112,9 @@ func (r *Retention) Problems() (all []problem.Problem) {
 	if r.clockLead > maxClockLead {
 		all = append(all, problem.Problem{
 			Kind:    problem.ClockAhead,
-			Summary: fmt.Sprintf("the broker's clock is %v ahead of the clocks of the other nodes", r.clockLead.Round(time.Minute)),
+			Summary: fmt.Sprintf("the broker's clock is %v ahead of the other nodes' clocks, or has jumped forward by as much", r.clockLead.Round(time.Minute)),
 			Impact:  "records expire by the earlier time, so they are deleted late if this broker's clock is the correct one",
-			Remedy:  "synchronize the clocks of all nodes; the warning ends with the next retention check",
+			Remedy:  "synchronize the clocks of all nodes; if they are right and the warning outlasts the next retention check, restart the nodes one at a time",
 		})
 	}
 	// A repair replaces the log.

@@ -12,6 +12,7 @@ import (
 	"kvorum/broker/internal/loop"
 	"kvorum/broker/storage"
 	"kvorum/broker/storage/checkpoint"
+	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
 	"kvorum/internal/periodic"
 	"kvorum/internal/problem"
@@ -23,6 +24,7 @@ const earlyRetentionMs = 10_000
 
 // Retention deletes expired records and producers. It is also the shell around deletion.Permits, which Cleaner shares. It is safe for concurrent use.
 type Retention struct {
+	jumps clock.JumpMeter
 	*environment
 	logs   *Dirs
 	due    atomic.Bool   // a confirmation has failed, or a claim is waiting

@@ -133,7 +133,7 @@ func MeasureStrayPrefix(fs vfs.FS, dir string, end kafka.Offset) (p deletion.Str
 	return p, nil
 }
 
-// measureSegment adds one segment to p. A batch without a timestamp counts as written at the file's modification time.
+// measureSegment adds one segment to p. The file's modification time stands for the arrival of its records.
 func measureSegment(fs vfs.FS, path string, end kafka.Offset, p *deletion.StrayPrefix) error {
 	info, err := fs.Stat(path)
 	if err != nil {
@@ -147,10 +147,7 @@ func measureSegment(fs vfs.FS, path string, end kafka.Offset, p *deletion.StrayP
 			p.LaterBytes += info.Size() - h.Position
 			break
 		}
-		if h.MaxTimestamp < 0 {
-			h.MaxTimestamp = info.ModTime().UnixMilli()
-		}
-		p.WrittenMs = max(p.WrittenMs, h.MaxTimestamp)
+		p.WrittenMs = max(p.WrittenMs, h.MaxTimestamp, info.ModTime().UnixMilli())
 	}
 	return nil
 }

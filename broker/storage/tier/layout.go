@@ -25,14 +25,17 @@ func (l Layout) LocalStart() kafka.Offset { return max(l.Start, l.Segments[0].Ba
 type LocalSegment struct {
 	Base kafka.Offset
 	Size int64
-	// MaxTimestampMs is negative if the records have no timestamps. ModifiedMs is the file's modification time.
-	MaxTimestampMs, ModifiedMs int64
+	// MaxTimestampMs is negative if the records have no timestamps. ArrivalMs is a time by which they had reached the cluster.
+	MaxTimestampMs, ArrivalMs int64
 }
 
-// LastWrittenMs returns the time by which retention judges the segment (LogSegment.largestTimestamp in Apache Kafka).
-func (s LocalSegment) LastWrittenMs() int64 {
+// LastWrittenMs returns the time by which retention judges the segment.
+func (s LocalSegment) LastWrittenMs() int64 { return max(s.MaxTimestampMs, s.ArrivalMs) }
+
+// LargestTimestampMs returns the time by which a search judges the segment (LogSegment.largestTimestamp in Apache Kafka).
+func (s LocalSegment) LargestTimestampMs() int64 {
 	if s.MaxTimestampMs < 0 {
-		return s.ModifiedMs
+		return s.ArrivalMs
 	}
 	return s.MaxTimestampMs
 }

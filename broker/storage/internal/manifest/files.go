@@ -25,15 +25,19 @@ type Segment struct {
 	Aborted index.Sum
 	// Inherited is true until a transaction index from another program has been compared with the batches.
 	Inherited bool
+	// ArrivalMs is a time by which the records had reached the cluster, or 0 if it is not recorded. LagMs is the longest time by which a batch
+	// arrived after its timestamp.
+	ArrivalMs, LagMs int64
 }
 
 // Segment returns the entry of a segment.
 func (m *Manifest) Segment(base kafka.Offset) (Segment, bool) {
 	n, ok := m.Numbers(logfile.Name(base, logfile.Log), 11)
+	extended, _ := m.Numbers(logfile.Name(base, logfile.Log), 13)
 	sum := func(i int) index.Sum { return index.Sum{Size: n[i], CRC: uint32(n[i+1])} }
 	return Segment{
 		Sealed: n[0] == 1, Size: n[1], Offsets: sum(2), Times: sum(4), Aborted: sum(6), Largest: index.TimeEntry{Timestamp: n[8], Offset: kafka.Offset(n[9])},
-		Inherited: n[10] == 1,
+		Inherited: n[10] == 1, ArrivalMs: extended[11], LagMs: extended[12],
 	}, ok
 }
 
@@ -44,7 +48,7 @@ func (m *Manifest) SetSegment(base kafka.Offset, s Segment) {
 		set = m.Set
 	}
 	set(logfile.Name(base, logfile.Log), fmt.Sprint(flag(s.Sealed), s.Size, s.Offsets.Size, s.Offsets.CRC, s.Times.Size, s.Times.CRC,
-		s.Aborted.Size, s.Aborted.CRC, s.Largest.Timestamp, int64(s.Largest.Offset), flag(s.Inherited)))
+		s.Aborted.Size, s.Aborted.CRC, s.Largest.Timestamp, int64(s.Largest.Offset), flag(s.Inherited), s.ArrivalMs, s.LagMs))
 }
 
 // DeleteSegment removes the entry of a segment.

@@ -1,0 +1,38 @@
+package storage
+
+import (
+	"math"
+	"sync/atomic"
+)
+
+// unknownLagMs is longer than any retention, and leaves room for arithmetic.
+const unknownLagMs = math.MaxInt64 / 4
+
+// arrival tells when a segment's records reached the cluster. Retention counts from then if that is later than their timestamps. The manifest has both values
+// once the segment is sealed or closed. After a crash before that, the file's modification time stands in, and the lag is unknown.
+type arrival struct {
+	// ms is a time by which all records had arrived. It is the time of the last append, unless that copied older records.
+	ms atomic.Int64
+	// lagMs is the longest time by which a batch arrived after its timestamp. It dates the batches at the start of a segment that is still growing.
+	lagMs atomic.Int64
+}
+
+// noteArrival must precede the append's change of the segment's size. earliestMs is the lowest among the largest timestamps of the batches.
+func (s *segment) noteArrival(nowMs, earliestMs int64) {
+	if s.size.Load() == 0 || nowMs > s.arrival.ms.Load() {
+		s.arrival.ms.Store(nowMs)
+	}
+	if lag := nowMs - max(earliestMs, -1); lag > s.arrival.lagMs.Load() {
+		s.arrival.lagMs.Store(lag)
+	}
+}
+
+// inheritArrival dates a segment that takes over the records of others.
+func (s *segment) inheritArrival(group ...*segment) {
+	var lagMs int64
+	for _, old := range group {
+		lagMs = max(lagMs, old.arrival.lagMs.Load())
+	}
+	s.arrival.ms.Store(group[len(group)-1].arrival.ms.Load())
+	s.arrival.lagMs.Store(lagMs)
+}
