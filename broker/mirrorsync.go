@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"kvorum/broker/mirroring/syncer"
+	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 )
@@ -26,7 +27,15 @@ func (b *Broker) newMirrorSync() *syncer.Syncer {
 			}
 			return p.AdvanceLogStart(epoch, to)
 		},
-		Controller: b.forwarding.Do, ControllerSilence: b.sinceControllerResponse, Log: b.logger.With("component", "mirror-sync"),
+		Replica: func(tp kafka.TopicPartition) (*storage.Log, error) {
+			p, err := b.replicas.Lookup(tp)
+			if err != nil {
+				return nil, err
+			}
+			return p.Log(), nil
+		},
+		CompactLike: b.dirs.Cleaner.CompactLike,
+		Controller:  b.forwarding.Do, ControllerSilence: b.sinceControllerResponse, Log: b.logger.With("component", "mirror-sync"),
 	})
 }
 

@@ -47,8 +47,8 @@ type partition struct {
 	mirrorBytes *atomic.Int64
 	// progress has its own lock, so that a status request never waits for the disk.
 	progress progress
-	// unreported is the end offset of a suspicion that the partition waits for, or 0.
-	unreported atomic.Int64
+	// unreported is the suspicion that the partition waits for, or nil.
+	unreported atomic.Pointer[mirror.Suspicion]
 
 	// mu guards the remaining fields, and is held during appends. A partition passes between fetchers when its source leader changes, and the previous
 	// fetcher may still be waiting for a response.
@@ -140,7 +140,7 @@ func (p *partition) truncate(r *replica.Partition, l LocalLog) error {
 			"fail the topic over, and then delete it to mirror it again", to, l.LocalStart())
 	}
 	if l.Config().Compact && p.phase == mirror.Mirroring { // The diverged records may have replaced earlier ones.
-		if err := p.requireSuspicion(to, to); err != nil {
+		if err := p.requireSuspicion(to, mirror.Suspicion{}); err != nil {
 			return err
 		}
 	}
@@ -333,5 +333,6 @@ func (p *partition) seal() (*mirror.SealedPartition, error) {
 		return nil, err
 	}
 	stop.SourceEndOffset = p.progress.load().sourceEnd
+	stop.Producers, stop.ProducerCount = core.TransactionalProducers(l.Producers().All())
 	return &mirror.SealedPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, StopPoint: stop, ResetOffset: l.LogEnd()}, nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"kvorum/broker/internal/loop"
 	"kvorum/broker/internal/rpc"
-	"kvorum/protocol"
 	"kvorum/protocol/mirror"
 )
 
@@ -113,6 +112,6 @@ func (s *sealer) report(ctx context.Context, name string, partitions []sealed) e
 func (c *Config) report(ctx context.Context, r mirror.Report) error {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	_, err := rpc.Document(ctx, c.Controller, protocol.KeyReportMirror, "", r, nil)
+	_, err := rpc.ReportMirror(ctx, c.Controller, r)
 	return err
 }

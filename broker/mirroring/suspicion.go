@@ -31,13 +31,14 @@ const (
 
 var errSuspicionPending = errors.New("the partition may get other keys than the source, and waits until the active controller has recorded that")
 
-// requireSuspicion fails until the metadata has a suspicion that covers the offsets below end, and requests one up to wanted. The log must not change before
+// requireSuspicion fails until the metadata has a suspicion that covers the offsets below end, and requests at least wanted. The log must not change before
 // that, because the next leader could not tell what has happened.
-func (p *partition) requireSuspicion(end, wanted kafka.Offset) error {
+func (p *partition) requireSuspicion(end kafka.Offset, wanted mirror.Suspicion) error {
 	if end <= p.suspectUpTo {
 		return nil
 	}
-	p.unreported.Store(int64(max(end, wanted)))
+	wanted.EndOffset = max(end, wanted.EndOffset)
+	p.unreported.Store(&wanted)
 	loop.Wake(p.cfg.suspected)
 	return errSuspicionPending
 }
@@ -55,13 +56,15 @@ func (p *partition) checkTombstones(l LocalLog, records []byte, r core.Response)
 	if p.sourceCompacts && r.LogStart > l.LogEnd() { // An accepted gap can have held tombstones too.
 		missed = max(missed, r.LogStart)
 	}
-	return p.requireSuspicion(missed, r.HighWatermark)
+	// The marker of an open transaction may be missing too. The log could then take aborted records for committed ones, and compact others in their favor.
+	repairable := r.LogStart <= l.LogStart() && len(l.OpenTransactions()) == 0
+	return p.requireSuspicion(missed, mirror.Suspicion{EndOffset: r.HighWatermark, Repairable: repairable})
 }
 
 // checkRecopy requires a suspicion if an empty log may have missed its recopy, and the source has earlier records. The caller must hold mu.
 func (p *partition) checkRecopy(l LocalLog, r core.Response) error {
 	if start := l.LogStart(); p.recopyUnsure && r.LogStart < start {
-		if err := p.requireSuspicion(start, start); err != nil {
+		if err := p.requireSuspicion(start, mirror.Suspicion{}); err != nil {
 			return err
 		}
 	}
@@ -88,9 +91,9 @@ func (s *Service) reportSuspicions(ctx context.Context) {
 		}
 		byMirror := map[string][]mirror.SuspectPartition{}
 		for _, p := range s.led.Load().partitions {
-			if end := kafka.Offset(p.unreported.Swap(0)); end > 0 {
+			if wanted := p.unreported.Swap(nil); wanted != nil {
 				byMirror[p.mirror] = append(byMirror[p.mirror],
-					mirror.SuspectPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, Suspicion: mirror.Suspicion{EndOffset: end}})
+					mirror.SuspectPartition{TopicID: p.topicID, Partition: p.name.Partition, LeaderEpoch: p.epoch, Suspicion: *wanted})
 			}
 		}
 		delay = retryBackoff.Initial

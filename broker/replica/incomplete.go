@@ -118,7 +118,7 @@ func (ps *Partitions) IncompleteProblems() []problem.Problem {
 		Kind:    problem.RetentionDefaultsDiffer,
 		Summary: fmt.Sprintf("broker %d has deleted records that other replicas retain, because its default retention is shorter than theirs", ps.self),
 		Impact:  "the records that consumers can read depend on which broker is the leader",
-		Remedy: "give all brokers the same log.retention.* and log.cleanup.policy configs, or set the retention for the topic; " +
+		Remedy: "give all brokers the same log.retention.* and log.cleanup.policy configs, static and dynamic, or set the retention for the topic; " +
 			"the broker fetches the records again if its retention is raised",
 	}
 	rebuilding := problem.Problem{

@@ -51,13 +51,7 @@ func (l *Log) Compact(ctx context.Context, r DirtyRange, o CleanerOptions, throt
 }
 
 func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
-	// Flush first so that the recovery point is past the segments to be replaced. A truncation into them then lowers the recovery point, which notifies
-	// the owner.
-	c.truncations = c.l.truncations.Load()
-	if err := c.l.Flush(); err != nil {
-		return 0, nil, err
-	}
-	if err := c.l.derived.auditAborted(*c.l.segments.Load()...); err != nil {
+	if err := c.begin(); err != nil {
 		return 0, nil, err
 	}
 	offsets := compaction.NewOffsetMap(c.o.share(), c.o.load())
@@ -71,19 +65,37 @@ func (c *cleaning) clean(ctx context.Context) (kafka.Offset, []string, error) {
 			c.l.options.Partition, end, c.o.share())
 	}
 	c.end = end
-	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs, End: c.r.End, Active: c.producers()}
-	f.Transactions, f.ClockLagMs = compaction.NewTransactions(), c.r.ClockLagMs
-	for from := c.l.FirstSegmentBase(); from < min(end, c.r.End); {
+	f := &compaction.Filter{Offsets: offsets, NowMs: c.nowMs, ClockLagMs: c.r.ClockLagMs, DeleteRetentionMs: c.l.Config().DeleteRetentionMs}
+	if err := c.filterSegments(ctx, f); err != nil {
+		return 0, c.replaced, err
+	}
+	return end, c.replaced, nil
+}
+
+// begin flushes the log, so that the recovery point is past the segments to be replaced. A truncation into them then lowers the recovery point, which notifies
+// the owner.
+func (c *cleaning) begin() error {
+	c.truncations = c.l.truncations.Load()
+	if err := c.l.Flush(); err != nil {
+		return err
+	}
+	return c.l.derived.auditAborted(*c.l.segments.Load()...)
+}
+
+// filterSegments completes f, and replaces the segments up to the end of the round with what f retains of them.
+func (c *cleaning) filterSegments(ctx context.Context, f *compaction.Filter) error {
+	f.End, f.Active, f.Transactions = c.r.End, c.producers(), compaction.NewTransactions()
+	for from := c.l.FirstSegmentBase(); from < min(c.end, c.r.End); {
 		group, next, err := c.nextGroup(ctx, from)
 		if err == nil {
 			err = c.cleanGroup(ctx, f, group)
 		}
 		if err != nil {
-			return 0, c.replaced, err
+			return err
 		}
 		from = next
 	}
-	return end, c.replaced, nil
+	return nil
 }
 
 func (c *cleaning) producers() map[kafka.ProducerID]producer.Entry {

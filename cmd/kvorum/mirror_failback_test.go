@@ -121,6 +121,9 @@ func TestMirrorReportsMissedTombstones(t *testing.T) {
 	}
 	west.expect(exit.OK, "mirror create m --topics .* --source "+east.address)
 	west.await(exit.OK, "mirror verify m", "6 records are identical")
+	// These replicas do not repair themselves, because they are to retain more history than the source.
+	west.expect(exit.OK, "topic config set users min.compaction.lag.ms=1")
+	west.expect(exit.OK, "topic config set prices cleanup.policy=delete retention.ms=-1 --yes")
 	restart := func(whileDown func()) {
 		cluster.Stop(1)
 		whileDown()

@@ -318,6 +318,9 @@ func (d *decision) seal(m mirror.Mirror, names []string, failover bool) *errcode
 				return invalid("Cannot promote topic %s, because it may have other keys than its source: %s.", t.Name, mirror.StateSuspect.Remedy(d.name, t.Name))
 			}
 			t.entry.Phase, t.entry.SinceMs, t.entry.Failover, t.entry.Paused, t.entry.ResetProducers = mirror.Sealing, d.NowMs, failover, false, true
+			if !failover { // The applications have moved, and the ACLs are now theirs.
+				t.entry.ACLs = nil
+			}
 			d.add(Topics.Put(t.ID, t.entry))
 		}
 	}
@@ -333,7 +336,7 @@ func (d *decision) delete() *errcode.Error {
 			return invalid("Cannot delete mirror %s, because the promotion of topic %s has not completed. Every partition needs a leader to complete it.",
 				d.name, t.Name)
 		}
-		d.add(Forget(d.Image, t.Topic)...)
+		d.add(forget(d.Image, t.Topic)...)
 	}
 	d.storeCredentials(nil)
 	d.add(Mirrors.Delete(d.name))

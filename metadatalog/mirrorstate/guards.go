@@ -67,8 +67,8 @@ func IsReadOnly(im *image.Image, topic *image.Topic) bool {
 	return found && entry.Phase != mirror.Promoted
 }
 
-// Forget returns the records that remove the entries of a topic and of its partitions, except for the producer resets.
-func Forget(im *image.Image, topic *image.Topic) []record.Message {
+// forget returns the records that remove the entries of a topic and of its partitions, except for the producer resets.
+func forget(im *image.Image, topic *image.Topic) []record.Message {
 	if !Topics.Has(im, topic.ID) {
 		return nil
 	}

@@ -1,6 +1,8 @@
 package mirrorstate
 
 import (
+	"slices"
+
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/statetable"
@@ -44,8 +46,31 @@ func (d *decision) storeSuspicions(suspects []mirror.SuspectPartition) {
 		}
 		key := statetable.Partition{Topic: s.TopicID, Partition: s.Partition}
 		if stored := partitionEntry(d.Image, key); stored.Suspect == nil || stored.Suspect.EndOffset < s.EndOffset {
-			stored.Suspect = &s.Suspicion
+			stored.Suspect = &mirror.Suspicion{EndOffset: s.EndOffset, Repairable: s.Repairable && (stored.Suspect == nil || stored.Suspect.Repairable)}
 			d.add(Partitions.Put(key, stored))
 		}
+	}
+}
+
+// storeRepairs records the repaired replicas, and ends a suspicion when all replicas are repaired. It ignores the reports that do not apply.
+func (d *decision) storeRepairs(repaired []mirror.RepairedReplica) {
+	for _, r := range repaired {
+		topic, _ := topicEntry(d.Image, r.TopicID)
+		key := statetable.Partition{Topic: r.TopicID, Partition: r.Partition}
+		p, stored := d.Image.Partition(r.TopicID, r.Partition), partitionEntry(d.Image, key)
+		s := stored.Suspect
+		if topic.Mirror != d.name || topic.Phase != mirror.Mirroring || p == nil || s == nil || !s.Repairable || s.EndOffset != r.EndOffset {
+			continue
+		}
+		done := slices.DeleteFunc(slices.Clone(p.Replicas), func(id kafka.BrokerID) bool { return id != r.Broker && !slices.Contains(s.Repaired, id) })
+		switch {
+		case len(done) == len(p.Replicas):
+			stored.Suspect = nil
+		case slices.Equal(done, s.Repaired):
+			continue
+		default:
+			s.Repaired = done
+		}
+		d.add(Partitions.Put(key, stored))
 	}
 }

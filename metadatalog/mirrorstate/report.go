@@ -38,8 +38,12 @@ func Report(in Input, r mirror.Report) ([]record.Message, mirror.ReportResult, *
 	if err := d.storeGroups(r); err != nil {
 		return nil, result, err
 	}
+	if err := d.storeTopicACLs(r.TopicACLs); err != nil {
+		return nil, result, err
+	}
 	d.storeStopPoints(r.Sealed)
 	d.storeSuspicions(r.Suspects)
+	d.storeRepairs(r.Repaired)
 	return d.records, result, nil
 }
 

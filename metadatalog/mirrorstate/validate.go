@@ -110,11 +110,11 @@ func ReadReport(document []byte) (mirror.Report, *errcode.Error) {
 	if err := decode("ReportMirror", document, &r); err != nil {
 		return r, err
 	}
-	if max(len(r.Topics), len(r.Sealed), len(r.Suspects)) > mirror.MaxReported {
+	if max(len(r.Topics), len(r.Sealed), len(r.Suspects), len(r.Repaired), len(r.TopicACLs)) > mirror.MaxReported {
 		return r, invalid("A ReportMirror request can list at most %d topics and %d partitions.", mirror.MaxReported, mirror.MaxReported)
 	}
 	for _, s := range r.Sealed {
-		if s.EndOffset < 0 || len(s.Aborted) > min(s.AbortedCount, mirror.MaxAbortedListed) {
+		if s.EndOffset < 0 || len(s.Aborted) > min(s.AbortedCount, mirror.MaxAbortedListed) || len(s.Producers) > mirror.MaxAbortedListed {
 			return r, invalid("Invalid stop point for partition %d of topic ID %s.", s.Partition, s.TopicID)
 		}
 	}

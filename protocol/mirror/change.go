@@ -1,6 +1,10 @@
 package mirror
 
-import "kvorum/internal/kafka"
+import (
+	"slices"
+
+	"kvorum/internal/kafka"
+)
 
 // Action is the operation of an AlterMirror request.
 type Action string
@@ -97,6 +101,30 @@ type Report struct {
 	ForgetGroups []string     `json:"forget_groups,omitempty"`
 	// Suspects lists partitions that wait for a Suspicion to be stored.
 	Suspects []SuspectPartition `json:"suspects,omitempty"`
+	// Repaired lists the replicas that have dropped the records that the source lacks.
+	Repaired []RepairedReplica `json:"repaired,omitempty"`
+	// TopicACLs holds the next values of Topic.ACLs.
+	TopicACLs map[kafka.TopicID][]string `json:"topic_acls,omitempty"`
+}
+
+// Essentials returns what a controller of release 0.10.0 accepts of r.
+func (r Report) Essentials() Report {
+	r.Repaired, r.TopicACLs, r.Sealed, r.Suspects = nil, nil, slices.Clone(r.Sealed), slices.Clone(r.Suspects)
+	for i := range r.Sealed {
+		r.Sealed[i].ProducerCount, r.Sealed[i].Producers = 0, nil
+	}
+	for i := range r.Suspects {
+		r.Suspects[i].Repairable = false
+	}
+	return r
+}
+
+// RepairedReplica reports a repair. The controller ignores it unless it covers the stored Suspicion.
+type RepairedReplica struct {
+	TopicID   kafka.TopicID     `json:"topic_id"`
+	Partition kafka.PartitionID `json:"partition"`
+	Broker    kafka.BrokerID    `json:"broker"`
+	EndOffset kafka.Offset      `json:"end_offset"`
 }
 
 // SuspectPartition reports a Suspicion. The controller ignores a report from an earlier leader epoch.

@@ -7,9 +7,9 @@ const (
 	// MaxGroupsReported limits each list of groups in a Report, so that the largest entries fit in one request.
 	MaxGroupsReported = 100
 	MaxGroupNameBytes = 1024
-	// MaxGroupConfigBytes limits the names and values in GroupEntry.Configs, and MaxGroupACLs limits GroupEntry.ACLs.
+	// MaxGroupConfigBytes limits the names and values in GroupEntry.Configs, and MaxCopiedACLs limits GroupEntry.ACLs and Topic.ACLs.
 	MaxGroupConfigBytes = 2048
-	MaxGroupACLs        = 900
+	MaxCopiedACLs       = 900
 )
 
 // GroupEntry is the stored record of a group that a mirror copies. The entry with the empty name is not a group. It records that the mirror has examined

@@ -99,6 +99,9 @@ type Topic struct {
 	// Configs holds the source's values of the followed configs, as of their last synchronization. A config is written only if its value at the source
 	// changes, so that an operator's override at the destination lasts.
 	Configs map[string]string `json:"configs,omitempty"`
+	// ACLs holds a digest of each ACL that the mirror has created on the topic and may delete. A promotion empties it. After a failover, it only serves to
+	// delete those ACLs together with the topic.
+	ACLs []string `json:"acls,omitempty"`
 }
 
 // Partition is the state of a partition of a mirror topic. Most partitions have none until they are sealed.
@@ -117,6 +120,10 @@ type Partition struct {
 type Suspicion struct {
 	// EndOffset is the offset up to which the leader mirrors without another report. A comparison must reach it to refute the suspicion.
 	EndOffset kafka.Offset `json:"end_offset"`
+	// Repairable is true if the log can only have too many records, so that each replica can repair itself by dropping those that the source lacks.
+	Repairable bool `json:"repairable,omitempty"`
+	// Repaired lists the replicas that have done so. The suspicion ends with the last one.
+	Repaired []kafka.BrokerID `json:"repaired,omitempty"`
 }
 
 // Recopy marks a truncation that removes a whole log, which is then copied again from the source's log start offset.
@@ -145,6 +152,16 @@ type StopPoint struct {
 	// AbortedCount is the number of transactions that were open and were aborted. Aborted lists at most MaxAbortedListed of them.
 	AbortedCount int           `json:"aborted_count,omitempty"`
 	Aborted      []Transaction `json:"aborted,omitempty"`
+	// ProducerCount is the number of transactional producers that the partition knew. Producers lists at most MaxAbortedListed of them, the latest first.
+	ProducerCount int        `json:"producer_count,omitempty"`
+	Producers     []Producer `json:"producers,omitempty"`
+}
+
+// Producer is a transactional producer. Its last transactions can be committed in one partition and be missing from another.
+type Producer struct {
+	ID kafka.ProducerID `json:"id"`
+	// LastMs is the timestamp of its last batch or marker.
+	LastMs int64 `json:"last_ms"`
 }
 
 // Transaction identifies a transaction in one partition.

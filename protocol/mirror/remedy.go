@@ -11,8 +11,8 @@ func (s State) Remedy(mirror, topic string) string {
 		return "run `kvorum mirror resume " + selection + " --truncate` to set aside the records that the source does not have, or fail the topic over to " +
 			"retain them"
 	case StateSuspect:
-		return "run `kvorum mirror verify " + selection + " --source-config FILE`, and then `kvorum mirror resume " + selection + "` with --recopy " +
-			"if the keys differ, or with --accept-keys if they do not"
+		return "the replicas normally repair themselves once they have caught up; if the state persists, run `kvorum mirror verify " + selection +
+			" --source-config FILE`, and then `kvorum mirror resume " + selection + "` with --recopy if the keys differ, or with --accept-keys if they do not"
 	case StateGap:
 		return "run `kvorum mirror resume " + selection + " --accept-gap` to continue without the records that the source has deleted"
 	case StateSourceRecreated:

@@ -134,7 +134,7 @@ const (
 	TieredSource FindingKind = "tiered-source"
 	// ACLNotCopied means that ACLs of the source are missing at the destination.
 	ACLNotCopied FindingKind = "acl-not-copied"
-	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have. A mirror does not follow a revocation.
+	// ACLNotAtSource means that a mirrored topic or group has ACLs that the source does not have, and that the mirror may not delete.
 	ACLNotAtSource FindingKind = "acl-not-at-source"
 	// OffsetsNotCopied means that the copying of some groups' offsets has been failing for a while.
 	OffsetsNotCopied FindingKind = "offsets-not-copied"

@@ -37,7 +37,7 @@ func CreateAcls(in Input, req *kmsg.CreateACLsRequest) (Decision, *kmsg.CreateAC
 		if err == nil && existing == nil {
 			existing = knownACLs(in.Image)
 		}
-		if existing[acl] && c.ResourceType == kmsg.ACLResourceTypeGroup && acl.PatternType == describe.PatternLiteral {
+		if existing[acl] {
 			repeated = append(repeated, acl)
 		}
 		if err == nil && !existing[acl] {

@@ -86,7 +86,7 @@ func (d *topicDeletion) remove(topic *image.Topic) {
 	if err == nil {
 		d.records = append(d.records, message(&record.RemoveTopicRecord{TopicID: topic.ID}))
 		d.records = append(d.records, d.guard.Deleted(topic)...)
-		d.records = append(d.records, mirrorstate.Forget(d.in.Image, topic)...)
+		d.records = append(d.records, mirrorstate.Deleted(d.in.Image, topic)...)
 		d.removed = append(d.removed, topic.ID)
 	}
 	d.addResult(&topic.Name, topic.ID, err)

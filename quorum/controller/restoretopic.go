@@ -45,7 +45,7 @@ func RestoreTopic(in Input, req *protocol.DocumentRequest) (Decision, *protocol.
 	c := topicCreation{in: in}
 	if !t.Replace.IsZero() {
 		c.records = append(c.records, message(&record.RemoveTopicRecord{TopicID: t.Replace}))
-		c.records = append(c.records, mirrorstate.Forget(in.Image, in.Image.Topic(t.Replace))...)
+		c.records = append(c.records, mirrorstate.Deleted(in.Image, in.Image.Topic(t.Replace))...)
 		c.records = append(c.records, replication.SuspendRaises(in.Image, t.Replace)...)
 	}
 	c.records = append(c.records, message(&record.TopicRecord{Name: t.Name, TopicID: t.TopicID}))

@@ -19,6 +19,8 @@ type Result struct {
 	Topics     []string          `json:"topics"`
 	Writable   []string          `json:"writable"`
 	Partitions []SealedPartition `json:"partitions"`
+	// AffectedProducers is set only by a failover.
+	AffectedProducers []AffectedProducer `json:"affected_producers,omitempty"`
 	// SourceChecked is true if the source's end offsets were read after the sealing.
 	SourceChecked bool `json:"source_checked"`
 	// Denied lists the topics whose writes an ACL denies at the source.
@@ -64,6 +66,7 @@ func Failover(ctx context.Context, c connection.Cluster, name string, names []st
 	result := newResult(name)
 	err = result.awaitSealing(ctx, c, names, timeout, progress)
 	result.abandonRepairs(ctx, c)
+	result.listAffectedProducers()
 	return result, err
 }
 

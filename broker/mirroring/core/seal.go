@@ -1,6 +1,9 @@
 package core
 
 import (
+	"cmp"
+	"slices"
+
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
 	"kvorum/internal/planted"
@@ -47,6 +50,19 @@ func StopPointOf(l Log, sinceMs int64) (mirror.StopPoint, error) {
 	aborted, err := l.AbortedFrom(stop.EndOffset)
 	stop.AbortedCount, stop.Aborted = len(aborted), aborted[:min(len(aborted), mirror.MaxAbortedListed)]
 	return stop, err
+}
+
+// TransactionalProducers returns the latest producers that have ended a transaction at the source, and their total number.
+func TransactionalProducers(all []producer.Entry) (latest []mirror.Producer, count int) {
+	for _, e := range all {
+		if e.CoordinatorEpoch != noCoordinator {
+			latest = append(latest, mirror.Producer{ID: e.ID, LastMs: e.TimestampMs})
+		}
+	}
+	slices.SortFunc(latest, func(a, b mirror.Producer) int {
+		return cmp.Or(cmp.Compare(b.LastMs, a.LastMs), cmp.Compare(a.ID, b.ID))
+	})
+	return latest[:min(len(latest), mirror.MaxAbortedListed)], len(latest)
 }
 
 func isPartOfSeal(v batch.View, sinceMs int64) bool {

@@ -68,7 +68,8 @@ func localACLs(im *image.Image) []core.ACL {
 	return acls
 }
 
-// syncACLs copies the ACLs of the given topics, and of the groups that the mirror owns.
+// syncACLs copies the ACLs of the given topics, and of the groups that the mirror owns. It deletes the copies that the source has revoked. The order ensures
+// that no principal ever has more access than it had at the source before or after a change.
 func (p *pass) syncACLs(ctx context.Context, topics []string) error {
 	source, ok, err := p.remote.acls(ctx, &p.findings)
 	if !ok {
@@ -82,20 +83,34 @@ func (p *pass) syncACLs(ctx context.Context, topics []string) error {
 		}
 	}
 	local := localACLs(v.image)
-	missing, err := p.recordCopiedACLs(ctx, core.PlanACLs(append(resources, p.aclGroups(source, local)...), source, local, &p.findings), local)
+	groups := p.aclGroups(source, local)
+	revoked := setOf(core.RevokedACLs(source, local, p.revocable(v, groups)))
+	revoke := func(permission kmsg.ACLPermissionType) error {
+		if len(revoked) == 0 {
+			return nil
+		}
+		return p.revokeACLs(ctx, source, groups, permission)
+	}
+	if err := revoke(kmsg.ACLPermissionTypeAllow); err != nil {
+		return err
+	}
+	remaining := slices.DeleteFunc(slices.Clone(local), func(a core.ACL) bool { return revoked[a] })
+	missing, err := p.recordCopiedACLs(ctx, core.PlanACLs(append(resources, groups...), source, remaining, &p.findings), local)
 	if err != nil {
 		return err
 	}
 	p.reportAbsentGroups(source, local)
-	// A resource gets no ALLOW ACL until it has all its DENY ACLs, so that no principal has more access than at the source.
 	rejected, err := p.createACLs(ctx, slices.DeleteFunc(slices.Clone(missing), func(a core.ACL) bool { return !a.Denies() }))
+	if err == nil && len(rejected) == 0 {
+		err = revoke(kmsg.ACLPermissionTypeDeny)
+	}
 	if err == nil {
 		_, err = p.createACLs(ctx, slices.DeleteFunc(missing, func(a core.ACL) bool { return a.Denies() || rejected[a.Resource] }))
 	}
 	if errcode.CodeOf(err) == errcode.SecurityDisabled {
 		p.findings.Add(mirror.ACLNotCopied, "", "This cluster has no authorizer. Set authorizer.class.name on all nodes, or disable the copying of ACLs.")
 	} else if err != nil {
-		return fmt.Errorf("create ACLs in this cluster: %w", explainLocal(err))
+		return fmt.Errorf("change the ACLs of this cluster: %w", explainLocal(err))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/statetable"
@@ -66,7 +67,7 @@ func (p *pass) storeEntries(ctx context.Context, store []mirror.GroupEntry, forg
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	for _, r := range reports {
-		if _, err := p.sendReport(ctx, r); err != nil {
+		if _, err := rpc.ReportMirror(ctx, p.cfg.Controller, r); err != nil {
 			return fmt.Errorf("report the source's groups to the controller: %w", err)
 		}
 	}

@@ -10,11 +10,9 @@ import (
 
 	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
-	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
-	"kvorum/protocol"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
@@ -158,7 +156,7 @@ func (p *pass) syncTopics(ctx context.Context, found core.Discovery, d core.Dest
 			reports = append(reports, report)
 		}
 	}
-	reports = append(reports, p.newTopics(ctx, found.New, values, defaults)...)
+	reports = append(reports, p.newTopics(ctx, found.New, values)...)
 	for _, chunk := range core.SplitReports(reports) {
 		if err := p.report(ctx, chunk); err != nil {
 			return fmt.Errorf("report the source's topics to the controller: %w", err)
@@ -168,12 +166,12 @@ func (p *pass) syncTopics(ctx context.Context, found core.Discovery, d core.Dest
 }
 
 // newTopics returns the reports that create the topics whose configs are known.
-func (p *pass) newTopics(ctx context.Context, topics []core.SourceTopic, values map[string]map[string]string, defaults config.Layers) []mirror.SourceTopic {
+func (p *pass) newTopics(ctx context.Context, topics []core.SourceTopic, values map[string]map[string]string) []mirror.SourceTopic {
 	topics = slices.DeleteFunc(slices.Clone(topics), func(t core.SourceTopic) bool { return values[t.Name] == nil })
 	starts, _ := p.remote.listOffsets(ctx, sourceLeaders(topics), logStart) // A leader that is down must not keep the other partitions from being mirrored.
 	var reports []mirror.SourceTopic
 	for _, t := range topics {
-		report := core.NewTopic(t, values[t.Name], defaults)
+		report := core.NewTopic(t, values[t.Name])
 		for id := range kafka.PartitionID(report.Partitions) {
 			if start, known := starts[kafka.TopicPartition{Topic: t.Name, Partition: id}]; !known || start > 0 {
 				report.Trimmed = append(report.Trimmed, id)
@@ -188,7 +186,7 @@ func (p *pass) newTopics(ctx context.Context, topics []core.SourceTopic, values 
 func (p *pass) report(ctx context.Context, topics []mirror.SourceTopic) error {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	result, err := p.sendReport(ctx, mirror.Report{Mirror: p.name, Topics: topics})
+	result, err := rpc.ReportMirror(ctx, p.cfg.Controller, mirror.Report{Mirror: p.name, Topics: topics})
 	if err != nil {
 		return err
 	}
@@ -203,11 +201,6 @@ func (p *pass) report(ctx context.Context, topics []mirror.SourceTopic) error {
 			return !rejected && (local.ID.IsZero() || mirroring && (local.Partitions < t.Partitions || !maps.Equal(local.Configs, t.Configs)))
 		})
 	})
-}
-
-func (p *pass) sendReport(ctx context.Context, r mirror.Report) (result mirror.ReportResult, err error) {
-	_, err = rpc.Document(ctx, p.cfg.Controller, protocol.KeyReportMirror, "", r, &result)
-	return result, err
 }
 
 // confirm describes topics again, and returns those that are still being mirrored from the same source topic. What was read from the source before the

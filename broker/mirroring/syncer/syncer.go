@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"kvorum/broker/metadata"
+	"kvorum/broker/storage"
 	"kvorum/config"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/image"
@@ -45,7 +46,10 @@ type Config struct {
 	// protocol error.
 	Describe        func(mirror.Query) mirror.Description
 	AdvanceLogStart func(kafka.TopicPartition, kafka.LeaderEpoch, kafka.Offset) error
-	Log             *slog.Logger
+	// Replica returns the log of one of this broker's replicas, and CompactLike is logdirs.Cleaner.CompactLike.
+	Replica     func(kafka.TopicPartition) (*storage.Log, error)
+	CompactLike func(context.Context, *storage.Log, storage.Reference, kafka.Offset) error
+	Log         *slog.Logger
 }
 
 // Syncer coordinates the mirrors that select this broker. It is safe for concurrent use.
@@ -95,6 +99,7 @@ func (s *Syncer) Run(ctx context.Context) {
 		running.Go(func() { w.run(ctx) })
 	}
 	s.mu.Unlock()
+	running.Go(func() { s.repairReplicas(ctx) })
 	for ctx.Err() == nil {
 		seen := s.view().image
 		_ = s.cfg.Images.Wait(ctx, func(im *image.Image) bool { return im != seen }) // It fails only if ctx is canceled.

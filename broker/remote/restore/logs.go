@@ -49,9 +49,10 @@ type logWriter struct {
 	// topics indexes the topics of the plan.
 	topics map[kafka.TopicID]*plan.Topic
 
-	// mu guards the checkpoints, by log directory.
+	// mu guards the checkpoints, by log directory, and the producers.
 	mu           sync.Mutex
 	starts, ends map[string]checkpoint.Offsets
+	producers    map[kafka.ProducerID]AffectedProducer
 }
 
 // replica is a partition's log in a log directory.
@@ -65,6 +66,7 @@ type replica struct {
 func (w *logWriter) write(ctx context.Context, self kafka.BrokerID, logDirs []string) error {
 	w.files, w.topics = storage.NewFiles(vfs.Default, openFiles), map[kafka.TopicID]*plan.Topic{}
 	w.starts, w.ends = map[string]checkpoint.Offsets{}, map[string]checkpoint.Offsets{}
+	w.producers = map[kafka.ProducerID]AffectedProducer{}
 	for _, dir := range logDirs {
 		w.starts[dir], w.ends[dir] = checkpoint.Offsets{}, checkpoint.Offsets{}
 	}
@@ -277,7 +279,7 @@ func (w *logWriter) appendChunk(l *storage.Log, data []byte, state logcore.Fold)
 // consumers forever.
 func (w *logWriter) abortTransactions(l *storage.Log) error {
 	for _, e := range l.Producers().All() {
-		if e.TransactionFirst == kafka.NoOffset {
+		if w.noteProducer(l.Partition().Topic, e); e.TransactionFirst == kafka.NoOffset {
 			continue
 		}
 		// A higher producer epoch fences a producer that is still running.

@@ -43,6 +43,8 @@ type Result struct {
 	Plan *plan.Plan
 	// AlreadyRestored is true if an earlier run completed the restore, so that nothing was changed.
 	AlreadyRestored bool
+	// AffectedProducers covers the replicas that this run has written.
+	AffectedProducers []AffectedProducer
 }
 
 // BelongsToSource reports whether the configuration belongs to a broker of the source cluster. A newly formatted node that has the source's prefix is
@@ -69,7 +71,7 @@ func (n *Node) Plan(ctx context.Context) (Result, error) {
 		_, err = n.image(ctx, d, p)
 		err = errors.Join(err, n.checkCatalog(p))
 	}
-	return Result{p, d.done}, err
+	return Result{Plan: p, AlreadyRestored: d.done}, err
 }
 
 // Run restores the node. The first node stores the plan under the new prefix, and the other nodes use it. After an interruption, the node does not start
@@ -107,7 +109,9 @@ func (n *Node) Run(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return Result{Plan: p}, n.write(ctx, d, p)
+	result := Result{Plan: p}
+	err = n.write(ctx, d, &result)
+	return result, err
 }
 
 func (n *Node) target(d *directories) backup.Objects {
@@ -241,7 +245,9 @@ func (n *Node) image(ctx context.Context, d *directories, p *plan.Plan) (*image.
 	return p.Image(m, decrypted, users)
 }
 
-func (n *Node) write(ctx context.Context, d *directories, p *plan.Plan) error {
+// write carries out the plan in result, and completes the result.
+func (n *Node) write(ctx context.Context, d *directories, result *Result) error {
+	p := result.Plan
 	im, err := n.image(ctx, d, p)
 	if err != nil {
 		return err
@@ -275,6 +281,7 @@ func (n *Node) write(ctx context.Context, d *directories, p *plan.Plan) error {
 			source: n.Source, objects: n.Source.objects(p.Source), lists: n.target(d), plan: p, image: im, static: config.Layers{Static: n.Config.Static},
 		}
 		err = w.write(ctx, kafka.BrokerID(n.Config.ID), n.Config.LogDirs)
+		result.AffectedProducers = w.affectedProducers()
 	}
 	if err != nil {
 		return err

@@ -125,24 +125,13 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 		return false // The next scan handles an error.
 	}
 	r.ClockLagMs = permit.MaxLagMs
-	throttle := func(ctx context.Context, n int) error {
-		if !l.Config().Compacts() {
-			stop()
-		}
-		if c.o.Pace != nil {
-			if err := c.o.Pace(ctx, n); err != nil {
-				return err
-			}
-		}
-		return c.throttle(ctx, n)
-	}
 	l.Deletions().ExpireLaggingFetches(c.nowMs())
 	from := c.o.Clock.Now()
 	before := l.Size()
 	if e.parent.disk.Step() < min(r.CleanBytes+r.DirtyBytes, l.Config().SegmentBytes) { // Smaller steps would cost more I/O.
 		c.deleter.deleteEarlyOn(e.parent.disk)
 	}
-	end, replaced, err := l.Compact(ctx, r, c.tuning.Load().Cleaner, throttle, permit.NowMs)
+	end, replaced, err := l.Compact(ctx, r, c.tuning.Load().Cleaner, c.throttleOf(l, stop), permit.NowMs)
 	c.deleter.addFiles(e.parent, replaced, l.Config().FileDeleteDelayMs)
 	switch {
 	case errors.Is(err, storage.ErrRewriteAborted) || l.Err() != nil:
@@ -169,6 +158,21 @@ func (c *Cleaner) clean(all context.Context, s selected[storage.DirtyRange], per
 	_ = c.setCleaned(e, end)
 	compactionTask(e.partition.Topic).Done()
 	return true
+}
+
+// throttleOf paces the compaction of a log, and calls stop if the log is no longer to be compacted.
+func (c *Cleaner) throttleOf(l *storage.Log, stop context.CancelFunc) storage.Throttle {
+	return func(ctx context.Context, n int) error {
+		if !l.Config().Compacts() {
+			stop()
+		}
+		if c.o.Pace != nil {
+			if err := c.o.Pace(ctx, n); err != nil {
+				return err
+			}
+		}
+		return c.throttle(ctx, n)
+	}
 }
 
 // compactionTask counts the coordinators' topics separately, so that the compaction of other topics cannot hide their growth.

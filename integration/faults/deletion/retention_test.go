@@ -39,16 +39,39 @@ func TestIsolatedNodeWaitsForAConfirmation(t *testing.T) {
 	b.verify(values)
 }
 
-// No controller can confirm a server.properties file. Node 3 deletes its own records, and fetches them again once its file is corrected.
-func TestOutdatedDefaultRetentionStaysOnItsNode(t *testing.T) {
+// Node 3 applies the retention of the other nodes instead of the one in its server.properties.
+func TestOutdatedDefaultRetentionDeletesNothing(t *testing.T) {
 	b := format(t, cluster.Binary(t))
-	b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "1"})
+	b.faulty.AddProperties(t, map[string]string{"log.retention.ms": "1"})
 	b.start("")
-	values := b.fill(1000, time.Now().Add(-2*time.Hour))
+	values := b.fill(1000, time.Now())
+	b.Await(b.ctx, "kvorum cluster health", `differ in log.retention.ms: "1" on broker 3`)
+	for range 2 {
+		b.awaitRetentionCheck(b.faulty)
+	}
+	b.verify(values)
+}
+
+// Node 3 deletes its own records under its dynamic config, and fetches them again once that is removed.
+func TestOneBrokersDynamicRetentionStaysOnItsNode(t *testing.T) {
+	b := format(t, cluster.Binary(t))
+	b.start("")
+	values := b.fill(1000, time.Now())
+	b.Must(b.ctx, "kvorum cluster config set --broker 3 log.retention.ms=1 --yes")
 	b.Eventually("node 3 has applied its retention", func(context.Context) error { return b.logged("deleted segments due to retention") })
 	b.Await(b.ctx, "kvorum cluster health", "its default retention is shorter")
-	b.restartFaulty(func() { b.faulty.AddProperties(t, map[string]string{"log.retention.hours": "168"}) })
+	b.Must(b.ctx, "kvorum cluster config delete --broker 3 log.retention.ms")
 	b.awaitRepair()
+	b.verify(values)
+}
+
+func TestBackfillIsRetained(t *testing.T) {
+	b := format(t, cluster.Binary(t))
+	b.start("")
+	values := b.fill(1000, time.Now().Add(-30*24*time.Hour))
+	for range 2 {
+		b.awaitRetentionCheck(b.faulty)
+	}
 	b.verify(values)
 }
 

@@ -163,3 +163,21 @@ func (b *testbed) verify(values []string) {
 	b.faulty.Stop(b.t)
 	b.awaitValues(values)
 }
+
+// awaitRetentionCheck waits until a retention check that a node started after the call has selected the expired records of all logs and has received its
+// confirmation. The node is the only replica of a new topic, and deletes its record.
+func (b *testbed) awaitRetentionCheck(n *cluster.Node) {
+	b.t.Helper()
+	name := fmt.Sprintf("probe-%d-%d", n.ID, time.Now().UnixNano())
+	client := b.NewClient()
+	defer client.Close()
+	if err := cluster.CreateAssignedTopic(b.ctx, client, name, [][]int32{{n.ID}}); err != nil {
+		b.t.Fatal(err)
+	}
+	b.Must(b.ctx, "kvorum topic alter-config "+name+" --set retention.bytes=0")
+	b.Must(b.ctx, "echo x | kvorum topic produce "+name)
+	b.Eventually("retention has run", func(ctx context.Context) error {
+		_, err := b.On(n).Run(ctx, fmt.Sprintf("test ! -e data/%s-0/%020d.log", name, 0))
+		return err
+	})
+}

@@ -85,6 +85,7 @@ func (r *repairs) followLogStart() {
 func (r *repairs) recopySuspect() {
 	r.toWest.expect(0, "pause")
 	r.toWest.awaitState(keyedTopic, loadedPartitions, mirror.StatePaused)
+	r.west.setConfigs(keyedTopic, map[string]string{"min.compaction.lag.ms": "1"}) // Otherwise the replicas would repair themselves.
 	r.east.setConfigs(keyedTopic, map[string]string{"delete.retention.ms": "1"})
 	r.east.produce(r.east.client, &kgo.Record{Topic: keyedTopic, Key: []byte("deleted")})
 	r.east.compactAway("deleted=")

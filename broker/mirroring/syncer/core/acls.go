@@ -99,7 +99,7 @@ func (x aclIndex) applying(r Resource) map[Rule]bool {
 // so that a prefix or a wildcard never grants access to an unrelated topic or group. The caller must create the DENY ACLs of a resource first.
 // A rule that a prefix or a wildcard already applies at the destination is not copied, because the copy would outlast the revocation of that ACL.
 //
-// A revocation is not followed, because an application at the destination may depend on the copy. An ACL that the source lacks is a finding.
+// An ACL that only the destination has is a finding, so destination must not include the result of RevokedACLs.
 func PlanACLs(resources []Resource, source, destination []ACL, findings *Findings) []ACL {
 	from, to := indexACLs(slices.DeleteFunc(slices.Clone(source), ACL.isPromotionDenial)), indexACLs(destination)
 	var create []ACL
@@ -123,11 +123,7 @@ func PlanACLs(resources []Resource, source, destination []ACL, findings *Finding
 				"Create prefixed ACLs in this cluster instead.", len(resources)-i, MaxACLs, maxACLBytes>>20)
 			break
 		}
-		for _, rule := range slices.SortedFunc(maps.Keys(wanted), compareRules) {
-			if !existing[rule] {
-				create = append(create, ACL{Resource: r, Rule: rule})
-			}
-		}
+		create = append(create, lacking(r, wanted, existing, findings)...)
 		var extra []string
 		for _, rule := range to.literal[r] {
 			if !wanted[rule] && !(ACL{Resource: r, Rule: rule}).isPromotionDenial() {
@@ -147,6 +143,43 @@ func PlanACLs(resources []Resource, source, destination []ACL, findings *Finding
 	return create
 }
 
+// lacking returns the ACLs that one resource lacks. It omits the ALLOW ACLs of a resource with more rules than the mirror can remember, because the mirror
+// could not follow their revocation.
+func lacking(r Resource, wanted, existing map[Rule]bool, findings *Findings) (create []ACL) {
+	for _, rule := range slices.SortedFunc(maps.Keys(wanted), compareRules) {
+		if !existing[rule] {
+			create = append(create, ACL{Resource: r, Rule: rule})
+		}
+	}
+	if allows := func(a ACL) bool { return !a.Denies() }; len(wanted) > mirror.MaxCopiedACLs && slices.ContainsFunc(create, allows) {
+		findings.Add(mirror.ACLNotCopied, r.Topic(), "The ALLOW ACLs of %s are not copied, because more than %d ACLs apply to it. Create them in this cluster.",
+			r, mirror.MaxCopiedACLs)
+		return slices.DeleteFunc(create, allows)
+	}
+	return create
+}
+
+// RevokedACLs returns the copies whose rules no longer apply to their resources at the source. A DENY ACL remains while its resource has an ALLOW ACL that
+// is neither a copy nor at the source, so that no revocation widens the access that an operator has granted.
+func RevokedACLs(source, destination []ACL, copied func(ACL) bool) (revoked []ACL) {
+	from, wanted, granted := indexACLs(source), map[Resource]map[Rule]bool{}, map[Resource]bool{}
+	for _, a := range destination {
+		if wanted[a.Resource] == nil && copied(a) {
+			wanted[a.Resource] = from.applying(a.Resource)
+		}
+	}
+	for _, a := range destination {
+		switch rules := wanted[a.Resource]; {
+		case a.Prefixed, rules == nil, rules[a.Rule]:
+		case copied(a):
+			revoked = append(revoked, a)
+		case !a.Denies():
+			granted[a.Resource] = true
+		}
+	}
+	return slices.DeleteFunc(revoked, func(a ACL) bool { return a.Denies() && granted[a.Resource] })
+}
+
 func compareRules(a, b Rule) int {
 	return cmp.Or(cmp.Compare(a.Permission, b.Permission), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
 		cmp.Compare(a.Operation, b.Operation))
@@ -163,16 +196,19 @@ func (r Resource) Topic() string {
 // String formats the resource for a message.
 func (r Resource) String() string { return strings.ToLower(r.Type.String()) + " " + quote(r.Name) }
 
-// Digest identifies the rule in a stored mirror.GroupEntry.
+// Digest identifies the rule in the stored entry of a topic or a group.
 func (r Rule) Digest() string {
 	return mirrorstate.ACLDigest(image.ACL{Principal: r.Principal, Host: r.Host, Operation: int8(r.Operation), PermissionType: int8(r.Permission)})
 }
 
 // GroupDigests returns the digests of the literal ACLs on each group.
-func GroupDigests(acls []ACL) map[string][]string {
+func GroupDigests(acls []ACL) map[string][]string { return Digests(acls, kmsg.ACLResourceTypeGroup) }
+
+// Digests returns the digests of the literal ACLs on each resource of one type.
+func Digests(acls []ACL, resource kmsg.ACLResourceType) map[string][]string {
 	digests := map[string][]string{}
 	for _, a := range acls {
-		if a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && a.Name != wildcard {
+		if a.Type == resource && !a.Prefixed && a.Name != wildcard {
 			digests[a.Name] = append(digests[a.Name], a.Digest())
 		}
 	}

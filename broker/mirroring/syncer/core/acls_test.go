@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"kvorum/protocol/mirror"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -62,4 +64,33 @@ func TestWildcardACLsAreNotAmplified(t *testing.T) {
 	if got := len(PlanACLs(topics, []ACL{all}, nil, &findings)); got < 2000 || got*len(rule.Principal) > maxACLBytes || len(findings.List()) != 1 {
 		t.Errorf("got %d ACLs and the findings %v", got, findings.List())
 	}
+}
+
+func TestRevokedACLs(t *testing.T) {
+	acl := func(name string, prefixed bool, principal string, permission kmsg.ACLPermissionType) ACL {
+		return ACL{Resource{kmsg.ACLResourceTypeTopic, name}, prefixed, Rule{principal, "*", kmsg.ACLOperationRead, permission}}
+	}
+	const allow, deny = kmsg.ACLPermissionTypeAllow, kmsg.ACLPermissionTypeDeny
+	app, denied, local := acl("orders", false, "User:app", allow), acl("orders", false, "User:bob", deny), acl("orders", false, "User:*", allow)
+	for name, c := range map[string]struct{ source, destination, want []ACL }{
+		"still at the source":           {[]ACL{app}, []ACL{app}, nil},
+		"replaced by a prefix":          {[]ACL{acl("ord", true, "User:app", allow)}, []ACL{app}, nil},
+		"revoked":                       {nil, []ACL{app, denied}, []ACL{app, denied}},
+		"an operator's ACL":             {nil, []ACL{local}, nil},
+		"a DENY that limits such ACLs":  {nil, []ACL{local, denied}, nil},
+		"a DENY that the source lifted": {[]ACL{local}, []ACL{local, denied}, []ACL{denied}},
+	} {
+		equal(t, name, RevokedACLs(c.source, c.destination, func(a ACL) bool { return a == app || a == denied }), fmt.Sprint(c.want))
+	}
+}
+
+func TestNoAllowACLIsCopiedWhoseRevocationCannotBeFollowed(t *testing.T) {
+	orders := Resource{kmsg.ACLResourceTypeTopic, "orders"}
+	source := []ACL{{Resource: orders, Rule: Rule{"User:bob", "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeDeny}}}
+	for i := range mirror.MaxCopiedACLs {
+		source = append(source, ACL{Resource: orders, Rule: Rule{fmt.Sprint("User:", i), "*", kmsg.ACLOperationRead, kmsg.ACLPermissionTypeAllow}})
+	}
+	findings := &Findings{}
+	equal(t, "planned", PlanACLs([]Resource{orders}, source, nil, findings), fmt.Sprint(source[:1]))
+	equal(t, "findings", kinds(findings), "[acl-not-copied]")
 }

@@ -11,12 +11,14 @@ import (
 	"kvorum/protocol/mirror"
 )
 
+// MinCompactionLag is the name of the config that keeps recent history from being compacted.
+const MinCompactionLag = "min.compaction.lag.ms"
+
 const (
 	cleanupPolicy      = "cleanup.policy"
 	retentionMs        = "retention.ms"
 	retentionBytes     = "retention.bytes"
 	tombstoneRetention = "delete.retention.ms"
-	minCompactionLag   = "min.compaction.lag.ms"
 	maxCompactionLag   = "max.compaction.lag.ms"
 	timestampBefore    = "message.timestamp.before.max.ms"
 	timestampAfter     = "message.timestamp.after.max.ms"
@@ -31,7 +33,7 @@ const (
 // followed lists the configs that decide what a topic stores. All other configs stay local. The policy comes first, because it determines the effect of
 // the others.
 var followed = []string{
-	cleanupPolicy, retentionMs, retentionBytes, tombstoneRetention, minCompactionLag, maxCompactionLag, "min.cleanable.dirty.ratio",
+	cleanupPolicy, retentionMs, retentionBytes, tombstoneRetention, MinCompactionLag, maxCompactionLag, "min.cleanable.dirty.ratio",
 	"max.message.bytes", "max.decompressed.message.bytes", "compression.type", "compression.gzip.level", "compression.lz4.level", "compression.zstd.level",
 	"message.timestamp.type", timestampBefore, timestampAfter,
 }
@@ -104,19 +106,15 @@ func retainIfUnknown(topic string, values map[string]string, findings *Findings)
 	}
 }
 
-// NewTopic returns the report that creates a mirror topic with the values from Followed. defaults are the destination's.
-func NewTopic(t SourceTopic, values map[string]string, defaults config.Layers) mirror.SourceTopic {
-	report := mirror.SourceTopic{Name: t.Name, ID: t.ID, Partitions: len(t.Leaders), Configs: values, Set: map[string]string{}}
-	for name, value := range values {
-		if current, _ := defaults.Topic(nil, name); current.String() != value {
-			report.Set[name] = value
-		}
-	}
-	return report
+// NewTopic returns the report that creates a mirror topic with the values from Followed. It sets all of them on the topic, so that no change of the
+// destination's defaults can delete mirrored records.
+func NewTopic(t SourceTopic, values map[string]string) mirror.SourceTopic {
+	return mirror.SourceTopic{Name: t.Name, ID: t.ID, Partitions: len(t.Leaders), Configs: values, Set: values}
 }
 
 // Follow returns the report that brings a mirror topic up to date, and whether anything has changed. values is the result of Followed, or nil if the
-// configs could not be read. Unless accept is true, a change that would delete records is only reported as a finding.
+// configs could not be read. Unless accept is true, a change that would delete records is only reported as a finding. A config that the topic
+// does not set is pinned, as in NewTopic.
 func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults config.Layers, accept bool, findings *Findings) (mirror.SourceTopic, bool) {
 	report := mirror.SourceTopic{Name: t.Name, ID: t.ID, Partitions: len(t.Leaders), Configs: map[string]string{}, Set: map[string]string{}}
 	maps.Copy(report.Configs, local.Configs)
@@ -124,21 +122,28 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 	var pending []string
 	for _, name := range followed {
 		value, reported := values[name]
-		if stored, ok := local.Configs[name]; !reported || ok && stored == value {
+		stored, known := local.Configs[name]
+		_, pinned := local.Overrides[name]
+		changed := !known || stored != value
+		if !reported || pinned && !changed {
 			continue
 		}
 		current, _ := defaults.Topic(local.Overrides, name)
 		next, _ := defaults.Topic(map[string]string{name: value}, name)
-		if !accept && deletesRecords(name, current, next, policy.List) {
+		waits := (!accept || !changed) && deletesRecords(name, current, next, policy.List)
+		if waits {
 			interim := interimValue(name, current, next)
-			pending = append(pending, name+" from "+strconv.Quote(interim)+" to "+strconv.Quote(value))
-			if value = interim; value == current.String() {
-				continue
+			if changed { // Otherwise the topic only had a longer default, which lasts as an operator's override would.
+				pending = append(pending, name+" from "+strconv.Quote(interim)+" to "+strconv.Quote(value))
 			}
+			value = interim
 			next, _ = defaults.Topic(map[string]string{name: value}, name)
 		}
-		report.Configs[name] = value
-		if current.String() != value {
+		differs := current.String() != value
+		if changed && (!waits || differs) {
+			report.Configs[name] = value
+		}
+		if differs || !pinned {
 			report.Set[name] = value
 		}
 		if name == cleanupPolicy {
@@ -149,7 +154,7 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 		findings.Add(mirror.ConfigPending, t.Name, "Following the source would delete records of topic %s here, by changing %s. Only "+
 			"`kvorum mirror resume %s --topics %s --accept-configs` applies such a change.", t.Name, strings.Join(pending, ", and "), local.Mirror, t.Name)
 	}
-	return report, report.Partitions > local.Partitions || !maps.Equal(report.Configs, local.Configs)
+	return report, report.Partitions > local.Partitions || len(report.Set) > 0 || !maps.Equal(report.Configs, local.Configs)
 }
 
 // interimValue returns the value that applies while a change waits for confirmation. A cleanup policy that the source has dropped ends immediately,
@@ -169,7 +174,7 @@ func deletesRecords(name string, current, next config.Value, policy []string) bo
 		return slices.ContainsFunc(next.List, func(p string) bool { return !slices.Contains(current.List, p) })
 	case retentionMs, retentionBytes:
 		return shorter && slices.Contains(policy, "delete")
-	case tombstoneRetention, minCompactionLag, maxCompactionLag:
+	case tombstoneRetention, MinCompactionLag, maxCompactionLag:
 		return shorter && slices.Contains(policy, "compact")
 	}
 	return false

@@ -19,7 +19,7 @@ func values(text string) map[string]string {
 	return parsed
 }
 
-func TestNewTopicOverridesWhatDiffers(t *testing.T) {
+func TestNewTopicPinsTheFollowedConfigs(t *testing.T) {
 	const defaults = "cleanup.policy=delete retention.ms=604800000 retention.bytes=-1 "
 	for name, c := range map[string]struct{ source, set, findings string }{
 		"the same values":    {defaults + "min.cleanable.dirty.ratio=0.50", "", "[]"},
@@ -39,7 +39,12 @@ func TestNewTopicOverridesWhatDiffers(t *testing.T) {
 		for name, value := range values(c.source) {
 			configs[name] = SourceConfig{Value: value, Override: true}
 		}
-		equal(t, name, NewTopic(sourceTopic("t", 1, 1), configs.Followed("t", findings), config.Layers{}).Set, "map["+c.set+"]")
+		set := NewTopic(sourceTopic("t", 1, 1), configs.Followed("t", findings)).Set
+		if set[cleanupPolicy] == "" || set[retentionMs] == "" || set[retentionBytes] == "" {
+			t.Errorf("%s: the topic depends on the destination's defaults: %v", name, set)
+		}
+		maps.DeleteFunc(set, func(name, value string) bool { v, _ := config.Layers{}.Topic(nil, name); return v.String() == value })
+		equal(t, name+", apart from the defaults", set, "map["+c.set+"]")
 		equal(t, name, kinds(findings), c.findings)
 	}
 }
@@ -55,13 +60,16 @@ func TestFollowAsksBeforeDeletingRecords(t *testing.T) {
 		"longer retention":       {"retention.ms=5", "retention.ms=5", "retention.ms=-1", "retention.ms:-1", ""},
 		"shorter retention":      {"retention.ms=-1", "retention.ms=-1", "retention.ms=5", "", "retention.ms:5"},
 		"shorter than the local": {"retention.ms=5", "retention.ms=9", "retention.ms=7", "", "retention.ms:7"},
-		"a size limit":           {"retention.bytes=-1", "", "retention.bytes=5", "", "retention.bytes:5"},
+		"a size limit":           {"retention.bytes=-1", "", "retention.bytes=5", "retention.bytes:-1", "retention.bytes:5"},
+		"a default is pinned":    {"retention.bytes=-1", "", "retention.bytes=-1", "retention.bytes:-1", ""},
+		"a shorter default":      {"retention.ms=-1", "", "retention.ms=-1", "retention.ms:-1", ""},
+		"a longer default":       {"retention.ms=5", "", "retention.ms=5", "retention.ms:604800000", ""},
 		"compaction":             {"cleanup.policy=delete", "", compact, "cleanup.policy:", "cleanup.policy:compact"},
 		"no more compaction":     {compact, compact, "cleanup.policy=delete", "cleanup.policy:", "cleanup.policy:delete"},
 		"a change is reverted":   {"cleanup.policy=", "cleanup.policy=", "cleanup.policy=delete", "", "cleanup.policy:delete"},
 		"deletion":               {compact, compact, "cleanup.policy=compact,delete", "", "cleanup.policy:compact,delete"},
 		"less cleanup":           {"", "cleanup.policy=compact,delete", compact + "retention.ms=5", "cleanup.policy:compact retention.ms:5", ""},
-		"tombstones":             {compact, compact, compact + "delete.retention.ms=5", "", "delete.retention.ms:5"},
+		"tombstones":             {compact, compact + "delete.retention.ms=9", compact + "delete.retention.ms=5", "", "delete.retention.ms:5"},
 		"compaction lag":         {compact, compact + "min.compaction.lag.ms=9", compact + "min.compaction.lag.ms=5", "", "min.compaction.lag.ms:5"},
 		"unused tombstones":      {"", "", "delete.retention.ms=5", "delete.retention.ms:5", ""},
 		"unreadable configs":     {"retention.ms=5", "retention.ms=5", "", "", ""},

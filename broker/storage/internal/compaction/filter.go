@@ -6,6 +6,7 @@ package compaction
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	"kvorum/broker/storage/producer"
 	"kvorum/internal/kafka"
@@ -44,9 +45,32 @@ type Filter struct {
 	Active map[kafka.ProducerID]producer.Entry
 	// PurgeLimit is the offset below which expired tombstones and markers may be removed. Append raises PurgedEnd above each one that it removes.
 	PurgeLimit, PurgedEnd kafka.Offset
+	// Reference, if set, replaces Offsets. A record with a value then survives only if the reference has it.
+	Reference Reference
 
 	inflater
-	records, packed []byte // reused across batches
+	records, packed []byte         // reused across batches
+	referenced      []kafka.Offset // the offsets that Reference has in the current batch
+}
+
+// Reference returns another log's version of a batch, which has the same offsets but may have fewer records. It returns nil if that log has none of them.
+type Reference func(batch.View) (batch.View, error)
+
+// consult finds the records of v that the reference has.
+func (f *Filter) consult(v batch.View) error {
+	f.referenced = f.referenced[:0]
+	theirs, err := f.Reference(v)
+	if theirs == nil || err != nil {
+		return err
+	}
+	it, err := f.walk(theirs)
+	if err != nil {
+		return err
+	}
+	for it.Next() {
+		f.referenced = append(f.referenced, it.Offset())
+	}
+	return it.Err()
 }
 
 // Append appends the surviving part of a batch to dst.
@@ -130,6 +154,11 @@ func (f *inflater) walk(v batch.View) (batch.RecordIter, error) {
 
 // choose selects the surviving records of v and stores the result in k.
 func (f *Filter) choose(v batch.View, k *survivors) error {
+	if f.Reference != nil && !v.Control() && v.Count() > 0 {
+		if err := f.consult(v); err != nil {
+			return err
+		}
+	}
 	it, err := f.walk(v)
 	if err != nil {
 		return err
@@ -151,6 +180,10 @@ func (f *Filter) choose(v batch.View, k *survivors) error {
 // keep reports whether a record survives. It does if it lies beyond the offset map, or if it is the last record of its key and not an expired
 // tombstone. A record without a key cannot be compacted and is dropped.
 func (f *Filter) keep(v batch.View, r batch.Record, at kafka.Offset, k *survivors) bool {
+	if f.Reference != nil {
+		_, referenced := slices.BinarySearch(f.referenced, at)
+		return referenced || v.Control() || r.Value == nil
+	}
 	if v.Control() || at > f.Offsets.Latest {
 		return true
 	}

@@ -200,7 +200,15 @@ func (f *restoreFlags) show(cmd *cobra.Command, node *config.Node, result restor
 	if s.CatalogBytes > 0 {
 		facts = append(facts, []string{"catalog memory per broker", output.Bytes(s.CatalogBytes)})
 	}
-	if err := f.out.PrintTables(cmd, s, topics, facts); err != nil || !f.out.IsTable() {
+	tables := [][][]string{topics, facts}
+	if len(result.AffectedProducers) > 0 {
+		tables = append(tables, affectedRows(result.AffectedProducers))
+	}
+	report := struct {
+		plan.Summary
+		AffectedProducers []restore.AffectedProducer `json:"affected_producers,omitempty"`
+	}{s, result.AffectedProducers}
+	if err := f.out.PrintTables(cmd, report, tables...); err != nil || !f.out.IsTable() {
 		return err
 	}
 	out := cmd.OutOrStdout()
@@ -217,6 +225,14 @@ func (f *restoreFlags) show(cmd *cobra.Command, node *config.Node, result restor
 		output.Fprintf(out, "\nNode %d is restored. Restore the other nodes, and then start all of them.\n", node.ID)
 	}
 	return nil
+}
+
+func affectedRows(producers []restore.AffectedProducer) [][]string {
+	rows := [][]string{{"PRODUCER THAT MAY HAVE PARTIAL TRANSACTIONS", "LAST TIMESTAMP", "TOPICS ON THIS NODE"}}
+	for _, p := range producers {
+		rows = append(rows, []string{output.Decimal(int64(p.ID)), output.UnixMillis(p.LastMs), strings.Join(p.Topics, ",")})
+	}
+	return rows
 }
 
 // finalizedText is printed after a restore has been finalized. Its argument is the name of the config.

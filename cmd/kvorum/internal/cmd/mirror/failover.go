@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -117,7 +118,8 @@ func (f *failoverFlags) run(ctx context.Context, cmd *cobra.Command, c *admin.Cl
 	return reportWritable(cmd, &f.out, result, "failed over")
 }
 
-// sealedRows returns the tables of the stop points, the aborted transactions and the partitions that are not sealed. title names the stop point.
+// sealedRows returns the tables of the stop points, the aborted transactions, the affected producers and the partitions that are not sealed.
+// title names the stop point.
 func sealedRows(r *cutover.Result, title string) [][][]string {
 	stops := [][]string{{"PARTITION", title, "LAST TIMESTAMP", "UNMIRRORED OFFSETS"}}
 	aborted := [][]string{{"ABORTED IN", "PRODUCER ID", "FIRST OFFSET"}}
@@ -142,7 +144,11 @@ func sealedRows(r *cutover.Result, title string) [][][]string {
 			aborted = append(aborted, []string{name, fmt.Sprintf("and %d more", omitted), "-"})
 		}
 	}
-	return [][][]string{rowsOrNone(stops), rowsOrNone(aborted), rowsOrNone(waiting)}
+	affected := [][]string{{"PRODUCER THAT MAY HAVE PARTIAL TRANSACTIONS", "LAST MARKER", "TOPICS"}}
+	for _, p := range r.AffectedProducers {
+		affected = append(affected, []string{output.Decimal(int64(p.ID)), output.UnixMillis(p.LastMs), strings.Join(p.Topics, ",")})
+	}
+	return [][][]string{rowsOrNone(stops), rowsOrNone(aborted), rowsOrNone(affected), rowsOrNone(waiting)}
 }
 
 // reportWritable prints the last line of a promotion or a failover, or fails if a topic is not writable yet.

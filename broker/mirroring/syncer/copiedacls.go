@@ -11,6 +11,7 @@ import (
 
 	"kvorum/broker/internal/rpc"
 	"kvorum/broker/mirroring/syncer/core"
+	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/protocol/mirror"
 )
@@ -57,10 +58,10 @@ func lackingACLs(groups []core.Resource, source, local []core.ACL) []string {
 	return slices.Collect(maps.Keys(core.GroupDigests(core.PlanACLs(groups, source, local, new(core.Findings)))))
 }
 
-// recordCopiedACLs adds the missing ACLs to the entries of their groups, and returns the ACLs to create. It also removes the ACLs that an operator has
+// recordCopiedACLs adds the missing ACLs to the entries of their topics and groups, and returns the ACLs to create. It also removes the ACLs that have been
 // deleted from the entries.
 func (p *pass) recordCopiedACLs(ctx context.Context, missing, local []core.ACL) ([]core.ACL, error) {
-	if len(missing) == 0 && len(p.entriesWith(nil, local)) == 0 {
+	if len(missing) == 0 && len(p.entriesWith(nil, local))+len(p.topicACLsWith(nil, local)) == 0 {
 		return nil, nil
 	}
 	// The image may lack the ACLs of the previous pass, and the controller would attribute their second creation to an operator.
@@ -73,15 +74,79 @@ func (p *pass) recordCopiedACLs(ctx context.Context, missing, local []core.ACL) 
 	local = localACLs(p.syncer.view().image)
 	exists := setOf(local)
 	missing = slices.DeleteFunc(missing, func(a core.ACL) bool { return exists[a] })
+	if err := p.storeTopicACLs(ctx, p.topicACLsWith(missing, local)); err != nil {
+		return nil, err
+	}
 	return missing, p.storeEntries(ctx, p.entriesWith(missing, local), nil)
+}
+
+// nextDigests returns the digests for an entry that lists the added ACLs, and otherwise only retained ones.
+func nextDigests(listed, added, retained []string) []string {
+	next := append(slices.DeleteFunc(slices.Clone(listed), func(digest string) bool { return !slices.Contains(retained, digest) }), added...)
+	return next[:min(len(next), mirror.MaxCopiedACLs)]
+}
+
+// topicACLsWith is like entriesWith for the topics that are being mirrored.
+func (p *pass) topicACLsWith(added, retained []core.ACL) map[kafka.TopicID][]string {
+	add, retain := core.Digests(added, kmsg.ACLResourceTypeTopic), core.Digests(retained, kmsg.ACLResourceTypeTopic)
+	v, changed := p.syncer.view(), map[kafka.TopicID][]string{}
+	for id, entry := range v.state.Topics {
+		if t := v.image.Topic(id); t != nil && entry.Mirror == p.name && entry.Phase == mirror.Mirroring {
+			if next := nextDigests(entry.ACLs, add[t.Name], retain[t.Name]); !slices.Equal(next, entry.ACLs) {
+				changed[id] = next
+			}
+		}
+	}
+	return changed
+}
+
+func (p *pass) storeTopicACLs(ctx context.Context, digests map[kafka.TopicID][]string) error {
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	for ids := range slices.Chunk(slices.Collect(maps.Keys(digests)), mirror.MaxGroupsReported) {
+		r := mirror.Report{Mirror: p.name, TopicACLs: map[kafka.TopicID][]string{}}
+		for _, id := range ids {
+			r.TopicACLs[id] = digests[id]
+		}
+		if _, err := rpc.ReportMirror(ctx, p.cfg.Controller, r); err != nil {
+			return fmt.Errorf("report the copied ACLs to the controller: %w", err)
+		}
+	}
+	return nil
+}
+
+// revocable returns the predicate for the copies that follow a revocation at the source. Once a topic is promoted, a group may belong to an application that
+// has moved, so only the groups that still consume at the source count.
+func (p *pass) revocable(v view, consuming []core.Resource) func(core.ACL) bool {
+	cutOver, atSource := p.hasCutOver(v.state), setOf(consuming)
+	return func(a core.ACL) bool {
+		var listed []string
+		switch {
+		case a.Prefixed:
+		case a.Type == kmsg.ACLResourceTypeTopic:
+			if t, mirroring := v.mirroring(p.name, a.Name); mirroring {
+				listed = t.ACLs
+			}
+		case a.Type == kmsg.ACLResourceTypeGroup && (!cutOver || atSource[a.Resource]):
+			listed = p.entries[a.Name].ACLs
+		}
+		return len(listed) > 0 && slices.Contains(listed, a.Digest())
+	}
+}
+
+// revokeACLs deletes the copies with one permission that the source's ACLs no longer justify.
+func (p *pass) revokeACLs(ctx context.Context, source []core.ACL, consuming []core.Resource, permission kmsg.ACLPermissionType) error {
+	return p.deleteACLs(ctx, func(v view) ([]core.ACL, error) {
+		revoked := core.RevokedACLs(source, localACLs(v.image), p.revocable(v, consuming))
+		return slices.DeleteFunc(revoked, func(a core.ACL) bool { return a.Permission != permission }), nil
+	})
 }
 
 // entriesWith returns the entries that change if they list the added ACLs, and otherwise only retained ACLs.
 func (p *pass) entriesWith(added, retained []core.ACL) (changed []mirror.GroupEntry) {
 	add, retain := core.GroupDigests(added), core.GroupDigests(retained)
 	for name, entry := range p.entries {
-		next := append(slices.DeleteFunc(slices.Clone(entry.ACLs), func(digest string) bool { return !slices.Contains(retain[name], digest) }), add[name]...)
-		if next = next[:min(len(next), mirror.MaxGroupACLs)]; !slices.Equal(next, entry.ACLs) {
+		if next := nextDigests(entry.ACLs, add[name], retain[name]); !slices.Equal(next, entry.ACLs) {
 			entry.ACLs = next
 			changed = append(changed, entry)
 		}
@@ -162,20 +227,34 @@ func (p *pass) deleteCopiedACLs(ctx context.Context, groups []string, inUse bool
 	if !slices.ContainsFunc(groups, func(name string) bool { return len(p.entries[name].ACLs) > 0 }) {
 		return nil
 	}
+	released := setOf(groups)
+	return p.deleteACLs(ctx, func(v view) ([]core.ACL, error) {
+		if inUse && p.hasCutOver(v.state) {
+			return nil, errSuperseded
+		}
+		return core.DeletableACLs(localACLs(v.image), func(a core.ACL) bool {
+			return a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && released[a.Name] && (!inUse || !a.Denies()) &&
+				slices.Contains(p.entries[a.Name].ACLs, a.Digest())
+		}), nil
+	})
+}
+
+// deleteACLs deletes the literal ACLs that choose selects in a confirmed view. An operator may have created some of the copies too, or promoted the mirror.
+func (p *pass) deleteACLs(ctx context.Context, choose func(view) ([]core.ACL, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	if err := p.cfg.Confirm(ctx); err != nil {
 		return err
 	}
-	p.loadEntries() // An operator may have created some of the ACLs too.
-	v, released := p.syncer.view(), setOf(groups)
-	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs || inUse && p.hasCutOver(v.state) {
+	p.loadEntries()
+	v := p.syncer.view()
+	if m := v.state.Mirrors[p.name]; m.Ended || m.CreatedMs != p.createdMs {
 		return errSuperseded
 	}
-	acls := core.DeletableACLs(localACLs(v.image), func(a core.ACL) bool {
-		return a.Type == kmsg.ACLResourceTypeGroup && !a.Prefixed && released[a.Name] && (!inUse || !a.Denies()) &&
-			slices.Contains(p.entries[a.Name].ACLs, a.Digest())
-	})
+	acls, err := choose(v)
+	if err != nil {
+		return err
+	}
 	for chunk := range slices.Chunk(acls, aclsPerRequest) {
 		req := kmsg.NewPtrDeleteACLsRequest()
 		for _, a := range chunk {
