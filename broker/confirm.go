@@ -34,7 +34,7 @@ func (b *Broker) confirmMetadata(ctx context.Context) (deletion.Confirmation, er
 		assumed.Assumed = true
 		return assumed, nil
 	// The image of a broker that has started without a quorum may be arbitrarily old.
-	case err != nil && !b.replicas.Unconfirmed() && onlyForeignControllers(b.visible.Load()):
+	case err != nil && !b.replicas.Unconfirmed() && b.visible.Load().OnlyForeignControllers():
 		return deletion.Confirmation{}, fmt.Errorf("%w: %w", deletion.ErrLegacyControllers, err)
 	case err != nil:
 		return deletion.Confirmation{}, err
@@ -63,15 +63,4 @@ func (b *Broker) requestConfirmation(ctx context.Context) (protocol.MetadataConf
 		return protocol.MetadataConfirmation{}, err
 	}
 	return protocol.ReadMetadataConfirmation(resp.(*protocol.DocumentResponse))
-}
-
-// onlyForeignControllers reports whether all registered controllers run Apache Kafka.
-func onlyForeignControllers(im *image.Image) (foreign bool) {
-	for c := range im.Controllers() {
-		if image.HasFeature(c.Features, image.FeatureControllerState) {
-			return false
-		}
-		foreign = true
-	}
-	return foreign
 }

@@ -46,7 +46,7 @@ func (b *Broker) bind(ctx context.Context) error {
 			Handlers: b.handlers.Bind(kind), Features: b.apiVersionsInfo,
 			Slots: b.slots, Privileged: kind&protocol.InterBroker != 0 && len(b.cfg.Node.Broker.Listeners) > 1,
 			IdleTimeout: max(0, connections.MaxIdle), MaxRequestBytes: b.cfg.Node.MaxRequestBytes, Budget: b.cfg.Budget, Quotas: b.quotas,
-			MaxLoginBytes: l.SASL.Message(), PasswordGrace: l.SASL.Grace(), IsNode: b.isNode,
+			MaxLoginBytes: l.SASL.Message(), PasswordGrace: l.SASL.Grace(), IsNode: b.isNode, NodeUser: b.nodeUser(l.Name),
 			Intercept: b.cfg.Intercept, Events: b.events(), SlowRequest: b.cfg.Node.SlowRequest, Audit: audit, Log: b.logger,
 		})
 		if err != nil {

@@ -66,12 +66,7 @@ func (b *Broker) newBackup(segments object.Options) (*backup.Service, error) {
 			return err
 		},
 		Unencrypted: func() config.Choice { return config.RemoteTuningOf(b.layers.Load().Running()).UnencryptedBackup },
-		Purged: func() (ids []kafka.TopicID) {
-			for _, p := range b.dirs.Retained.Purges() {
-				ids = append(ids, p.TopicID)
-			}
-			return ids
-		},
+		Purged:      b.dirs.Retained.Erasing,
 		TopicConfig: func(topic string) storage.LogConfig { return b.replicas.TopicConfig(topic) },
 	}
 	switch {

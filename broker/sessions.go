@@ -11,7 +11,15 @@ import (
 
 // isNode reports whether a connection comes from another node.
 func (b *Broker) isNode(p listener.Peer) bool {
-	return p.ClaimsToBeNode() && b.handlers.MayBeNode(b.visible.Load(), p)
+	return p.Listener == b.cfg.Node.Broker.InterBrokerListener().Name && p.ClaimsToBeNode() && b.handlers.MayBeNode(b.visible.Load(), p)
+}
+
+// nodeUser returns the listener.Config.NodeUser of a listener.
+func (b *Broker) nodeUser(listener string) func() string {
+	if len(b.cfg.Node.Broker.Listeners) > 1 {
+		return nil
+	}
+	return func() string { return b.cfg.Dialer.User(listener) }
 }
 
 // reviewSessions ends the sessions whose credentials are no longer valid.

@@ -25,20 +25,20 @@ func (b *Broker) newStrayCollector() *strays.Collector {
 			defer b.publisher.applyMu.Unlock()
 			use(b.visible.Load())
 		},
-		Confirm: b.confirmMetadata, SetAside: b.replicas.TruncationGuard().Store, Requested: b.requestedDeletion,
+		Confirm: b.confirmMetadata, SetAside: b.replicas.TruncationGuard().Store, Erased: b.erased,
 		Retention: func(topic string) deletion.Policy { return b.replicas.TopicConfig(topic).Retention() },
 		History:   history, Dial: b.toBrokersAs("strays"), HighWatermarks: b.endOffsets.EndOffsets, Logger: b.logger.With("component", "strays"),
 	})
 }
 
-// requestedDeletion returns the proof of the DeleteRecords requests that this broker's replica has applied, and false if the broker has no open replica.
-func (b *Broker) requestedDeletion(name kafka.TopicPartition, id kafka.TopicID) (deletion.Proof, bool) {
+// erased returns the proof of the DeleteRecords requests that this broker's replica has applied, or the zero proof if the broker has no open replica.
+func (b *Broker) erased(name kafka.TopicPartition, id kafka.TopicID) deletion.Proof {
 	if p, err := b.replicas.Lookup(name); err == nil {
 		if l := p.Log(); l != nil && l.TopicID() == id {
-			return l.Deletions().Note().Requested, true
+			return l.Deletions().Note().Erased
 		}
 	}
-	return deletion.Proof{}, false
+	return deletion.Proof{}
 }
 
 type strayUsage struct{ logs, bytes int64 }

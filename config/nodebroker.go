@@ -164,8 +164,8 @@ type StreamsRules struct {
 
 // TransactionRules configures the transaction coordinator and its topic.
 type TransactionRules struct {
-	MaxTimeout              time.Duration // maximum timeout that a producer can request
-	Expiration, ExpiryCheck time.Duration // for unused transactional IDs
+	MaxTimeout  time.Duration // maximum timeout that a producer can request
+	ExpiryCheck time.Duration // for unused transactional IDs
 
 	Partitions        int32
 	ReplicationFactor int16
@@ -235,7 +235,7 @@ func (p *nodeParser) broker(n *Node) {
 	b.Group = p.groupRules()
 	b.ShareState = p.shareStateRules()
 	b.Transactions = TransactionRules{
-		MaxTimeout: p.millis("transaction.max.timeout.ms"), Expiration: p.millis("transactional.id.expiration.ms"),
+		MaxTimeout:  p.millis("transaction.max.timeout.ms"),
 		ExpiryCheck: p.millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
 		Partitions:  int32(p.int("transaction.state.log.num.partitions")), ReplicationFactor: int16(p.int("transaction.state.log.replication.factor")),
 		MinISR: p.int("transaction.state.log.min.isr"), SegmentBytes: int32(p.int("transaction.state.log.segment.bytes")),

@@ -184,7 +184,7 @@ func planDelete(v *web.Request) (*web.Plan, error) {
 		}
 	}
 	p.Do = func(ctx context.Context) error {
-		return topics.Delete(ctx, v.Cluster, []string{topic.Name})
+		return v.AwaitRevoked(topics.Delete(ctx, v.Cluster, []string{topic.Name}))
 	}
 	return p, nil
 }

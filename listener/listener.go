@@ -38,6 +38,9 @@ type Config struct {
 	PasswordGrace time.Duration
 	// IsNode reports whether a connection comes from another node of the cluster. It must not block or call the listener. If it is nil, none does.
 	IsNode func(Peer) bool
+	// NodeUser is set if clients share the listener with the nodes, because any super user can then claim to be a node. It returns the SASL user of the
+	// nodes. An operator can end the sessions of every other user.
+	NodeUser func() string
 	// TLS is nil if the listener does not use TLS.
 	TLS TLS
 	// Listen binds the address. If it is nil, TCP is used.

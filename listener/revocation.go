@@ -97,7 +97,7 @@ func (c *conn) mustEnd(now time.Time) bool {
 		return false
 	case standing == Revoked:
 		return true
-	case c.l.cfg.IsNode(c.peer()):
+	case c.l.cfg.IsNode(c.peer()) && (standing != Withdrawn || c.l.cfg.NodeUser == nil || c.peer().Principal.Name == c.l.cfg.NodeUser()):
 		return false
 	}
 	grace := c.l.cfg.PasswordGrace

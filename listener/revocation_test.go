@@ -2,6 +2,7 @@ package listener
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -37,7 +38,8 @@ func TestSessionsFollowTheirCredentials(t *testing.T) {
 		"revoked":             {Revoked, false, 0},
 		"replaced, on a node": {Replaced, true, never},
 		"withdrawn, a node":   {Withdrawn, true, never},
-		"revoked, on a node":  {Revoked, true, 0},
+		"withdrawn, another user that claims to be a node": {Withdrawn, true, 0},
+		"revoked, on a node": {Revoked, true, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -46,6 +48,9 @@ func TestSessionsFollowTheirCredentials(t *testing.T) {
 				l := startInBubble(t, func(cfg *Config) {
 					ends = watch(cfg)
 					cfg.Authenticate = func() Authenticator { return &revocableAuth{standing: &standing} }
+					if strings.Contains(name, "another user") {
+						cfg.NodeUser = func() string { return "broker" }
+					}
 					cfg.PasswordGrace, cfg.IsNode = grace, func(Peer) bool { return c.node }
 				}, bindEcho)
 				client := l.dial(t)

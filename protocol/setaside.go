@@ -25,9 +25,11 @@ const (
 
 // LogProofs is what a replica can prove about the records before its log start offset. The zero value proves nothing.
 type LogProofs struct {
-	// Requested is the offset below which an explicit request has deleted the records of the leader epochs up to RequestedEpoch.
-	Requested      kafka.Offset      `json:"requested"`
-	RequestedEpoch kafka.LeaderEpoch `json:"requested_epoch,omitempty"`
+	// Requested is the offset below which an explicit request has deleted the records.
+	Requested kafka.Offset `json:"requested"`
+	// Erased is the offset below which a client has deleted the records of the leader epochs up to ErasedEpoch.
+	Erased      kafka.Offset      `json:"erased,omitempty"`
+	ErasedEpoch kafka.LeaderEpoch `json:"erased_epoch,omitempty"`
 	// Size is the size of the local records from the log start offset on.
 	Size int64 `json:"size"`
 }

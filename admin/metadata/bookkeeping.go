@@ -5,10 +5,12 @@ import (
 
 	"kvorum/internal/bounded/jsondoc"
 	"kvorum/metadatalog/balancerstate"
+	"kvorum/metadatalog/brokerdefaults"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
+	"kvorum/metadatalog/sessionepoch"
 	"kvorum/protocol"
 	"kvorum/protocol/balancer"
 	"kvorum/protocol/mirror"
@@ -25,8 +27,9 @@ func BalancerGoal(a *Author) string {
 }
 
 // IsBookkeeping reports whether a record only tracks another change: the balancer's entry and throttles for a move, the owner that guardrails
-// record for a topic, the entries of the default replication, or the progress of a mirror. Such records are frequent, and would hide the changes that an
-// operator looks for. The controller's own entries do not count if scope, the path being listed, selects their resource.
+// record for a topic, the entries of the default replication, session epochs, the defaults that brokers report, or the progress of a mirror.
+// Such records are frequent, and would hide the changes that an operator looks for.
+// The controller's own entries do not count if scope, the path being listed, selects their resource.
 //
 // Unstable: IsBookkeeping is exported only for kvorum's own packages.
 func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
@@ -38,6 +41,8 @@ func IsBookkeeping(c *Change, r LazyRecord, scope string) bool {
 		return c.Author != nil && c.Author.Principal == balancer.Principal
 	case strings.HasPrefix(strings.Trim(scope, "/"), "configs/controller/"):
 		return false
+	case mirrorstate.ResourceOf(config) == sessionepoch.Resource(), mirrorstate.ResourceOf(config) == brokerdefaults.Resource():
+		return true
 	case strings.HasPrefix(config.ResourceName, "guardrails.owners."):
 		return c.Author == nil || c.Author.Request != requestName(int16(protocol.KeyAlterGuardrails))
 	}

@@ -13,15 +13,15 @@ import (
 	"kvorum/admin/internal/conn"
 )
 
-// ErrCannotCompare means that the listener that the client uses supports none of a user's SCRAM mechanisms.
-var ErrCannotCompare = errors.New("the listener supports none of the user's SCRAM mechanisms")
+// ErrCannotCompare means that the listener that the client uses does not support the last of a user's SCRAM mechanisms.
+var ErrCannotCompare = errors.New("the listener does not support the user's strongest SCRAM mechanism")
 
 // HasPassword reports whether a user has a password. Kafka does not disclose credentials, so HasPassword authenticates as the user, with each of the user's
 // mechanisms that the listener supports. A broker logs and audits those attempts.
 func HasPassword(ctx context.Context, cl connection.Cluster, u User, password string) (bool, error) {
-	c, result := conn.Of(cl), ErrCannotCompare
-	if c.Access.Security.SASL() == nil {
-		return false, result
+	c, result := conn.Of(cl), error(nil)
+	if c.Access.Security.SASL() == nil || len(u.Credentials) == 0 {
+		return false, ErrCannotCompare
 	}
 	for _, credential := range u.Credentials {
 		settings, err := c.Access.Security.As(credential.Mechanism, u.Name, password)
@@ -31,10 +31,12 @@ func HasPassword(ctx context.Context, cl connection.Cluster, u User, password st
 		switch client, _, err := (conn.Access{Brokers: c.Access.Brokers, Timeout: c.Access.Timeout, Security: settings}).Open(ctx); {
 		case err == nil:
 			client.Close()
-			result = nil
+			result = nil // A change sets the credentials in this order, so it has not stopped before this one.
+		case errors.Is(err, kerr.UnsupportedSaslMechanism): // Such an error also counts as a failed authentication.
+			result = ErrCannotCompare
 		case errors.Is(err, kerr.SaslAuthenticationFailed):
 			return false, nil
-		case !errors.Is(err, kerr.UnsupportedSaslMechanism):
+		default:
 			return false, fmt.Errorf("authenticate as user %s: %w", u.Name, err)
 		}
 	}

@@ -44,8 +44,8 @@ var scramMechanisms = map[string]struct {
 	hash func() hash.Hash
 }{kadm.ScramSha256.String(): {kadm.ScramSha256, sha256.New}, kadm.ScramSha512.String(): {kadm.ScramSha512, sha512.New}}
 
-// defaultIterations is the iteration count of Kafka's tools.
-const defaultIterations = 4096
+// defaultIterations is the iteration count of Kafka's tools, and the lowest that brokers accept. maxIterations is the highest.
+const defaultIterations, maxIterations = 4096, 16384
 
 // Users returns all SCRAM users, or only the named ones. Users that do not exist are omitted.
 func Users(ctx context.Context, cl connection.Cluster, names ...string) ([]User, error) {
@@ -95,6 +95,9 @@ func setCredential(ctx context.Context, c *conn.Cluster, user, password string, 
 		return fmt.Errorf("set the password of user %s: the password is empty", user)
 	case !ok:
 		return fmt.Errorf("set the password of user %s: unknown SCRAM mechanism %s", user, credential.Mechanism)
+	case credential.Iterations != 0 && (credential.Iterations < defaultIterations || credential.Iterations > maxIterations):
+		return fmt.Errorf("set the password of user %s: %d iterations are outside the allowed range of %d to %d", user, credential.Iterations, defaultIterations,
+			maxIterations)
 	}
 	set := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 		Name: user, Mechanism: int8(mechanism.id), Iterations: cmp.Or(credential.Iterations, defaultIterations), Salt: make([]byte, saltBytes),

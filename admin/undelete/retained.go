@@ -169,5 +169,5 @@ func (k *retainedTopics) checkNameIsUnique(ctx context.Context, t *DeletedTopic)
 			return fmt.Errorf("broker %d has a stray log of another topic with that name", s.Broker)
 		}
 	}
-	return err
+	return cmp.Or(err, strays.Incomplete)
 }

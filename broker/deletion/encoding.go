@@ -26,8 +26,11 @@ func (n Note) Append(dst []byte) []byte {
 	} {
 		dst = binary.AppendVarint(dst, field)
 	}
-	if n.Awaited != Unchecked {
+	if n.Awaited != Unchecked || n.Erased.Offset > 0 {
 		dst = binary.AppendVarint(dst, int64(n.Awaited))
+	}
+	if n.Erased.Offset > 0 {
+		dst = binary.AppendVarint(binary.AppendVarint(dst, int64(n.Erased.Offset)), int64(n.Erased.Epoch))
 	}
 	return dst
 }
@@ -55,6 +58,9 @@ func ParseNote(src []byte) (Note, error) {
 	}
 	if awaited := next(); awaited == int64(Present) || awaited == int64(Absent) {
 		n.Awaited = Presence(awaited)
+	}
+	if erased := proof(); !truncated && 0 < erased.Offset && erased.Offset <= n.Requested.Offset {
+		n.Erased = erased
 	}
 	return n, nil
 }

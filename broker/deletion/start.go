@@ -80,7 +80,7 @@ func (r Replica) Learn(peer Note, from Sender) Lesson {
 	s := r.State
 	// A leader follows a follower's proof too. It may have been elected before it learned of a request, or have lost its own proof in a power loss.
 	if !leads || !planted.Is(planted.ForgetDeleteRecords) {
-		s = s.Request(r.covered(peer.Requested))
+		s = s.Request(r.covered(peer.Requested)).Erase(r.covered(peer.Erased))
 	}
 	// Two logs that were left with the same start offset are not the state of one node.
 	if shared := min(r.Inherited, peer.Inherited); from != FromSelf && shared > s.Requested.Offset {

@@ -105,6 +105,22 @@ func TestFollowerThatIsAheadFetchesAgainOnlyIfNoLeaderHasAgreed(t *testing.T) {
 	}
 }
 
+func TestOnlyAClientsRequestErases(t *testing.T) {
+	r := Replica{Limit: 100, LatestEpoch: 2, EpochEnd: func(kafka.LeaderEpoch) kafka.Offset { return kafka.NoOffset }}
+	for name, c := range map[string]struct {
+		leader Note
+		want   Proof
+	}{
+		"a client's request":              {Note{State: State{}.Erase(Proof{30, 2}).Request(Proof{50, 2})}, Proof{30, 2}},
+		"a mirror or tiered retention":    {Note{State: requested(50, 2)}, Proof{}},
+		"a leader that runs Apache Kafka": {LegacyNote(50, 2), Proof{}},
+	} {
+		if got := r.Learn(c.leader, FromLeader).State; got.Erased != c.want || got.Start != 50 {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
 func TestNoteEncoding(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		offset := func() kafka.Offset { return kafka.Offset(rapid.Int64Min(0).Draw(t, "offset")) }
@@ -114,8 +130,14 @@ func TestNoteEncoding(t *testing.T) {
 		s.Agreed, s.Settled, s.LateEpochStart = rapid.Bool().Draw(t, "agreed"), offset(), offset()
 		want := Note{State: s.StartingAt(offset()), Defaults: defaults.Draw(t, "defaults"), Retains: offset()}
 		data := want.Append(nil)
-		if got, err := ParseNote(append(data, 1, 2, 3)); got != want || err != nil {
+		if got, err := ParseNote(append(data, 1, 0, 0, 3)); got != want || err != nil {
 			t.Fatalf("got %+v, %v", got, err)
+		}
+		if want.Requested.Offset > 0 {
+			want.State = want.Erase(want.Requested)
+			if got, err := ParseNote(want.Append(nil)); got != want || err != nil {
+				t.Fatalf("with a client's request, got %+v, %v", got, err)
+			}
 		}
 		if got, err := ParseNote(data[:rapid.IntRange(0, len(data)-1).Draw(t, "length")]); got != (Note{}) || err == nil {
 			t.Fatalf("a truncated note gave %+v, %v", got, err)

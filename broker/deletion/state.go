@@ -19,6 +19,8 @@ type State struct {
 	Start kafka.Offset
 	// Requested proves a decision for the whole partition, such as a DeleteRecords request. Every replica follows it.
 	Requested Proof
+	// Erased is the part of Requested that a client's DeleteRecords request has asked for. Only that justifies deleting the copies outside the replicas.
+	Erased Proof
 	// Expired proves that one replica applied retention with a Confirmation, and Basis is the basis of its policy.
 	Expired Proof
 	Basis   Defaults
@@ -59,6 +61,14 @@ func (s State) Request(p Proof) State {
 	return s
 }
 
+// Erase is like Request for a client's DeleteRecords request.
+func (s State) Erase(p Proof) State {
+	if p.Offset > s.Erased.Offset || p.Offset == s.Erased.Offset && p.Offset > 0 && p.Epoch > s.Erased.Epoch {
+		s.Erased = p
+	}
+	return s.Request(p)
+}
+
 // Expire returns the state after a policy has expired the records below p.Offset.
 func (s State) Expire(p Proof, policy Policy, permit Permit) State {
 	if s.Start = max(s.Start, p.Offset); (permit.Confirmed || planted.Is(planted.ProveUnconfirmedDeletion)) && p.Offset > s.Expired.Offset {
@@ -79,6 +89,7 @@ func (s State) Settle(below kafka.Offset) State {
 func (s State) StartingAt(start kafka.Offset) State {
 	s.Start, s.Inherited, s.Settled = start, min(s.Inherited, start), min(s.Settled, start)
 	s.Requested.Offset, s.Expired.Offset = min(s.Requested.Offset, start), min(s.Expired.Offset, start)
+	s.Erased.Offset = min(s.Erased.Offset, start)
 	return s
 }
 

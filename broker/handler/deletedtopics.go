@@ -77,7 +77,7 @@ func (c *call) purge(ctx context.Context, id kafka.TopicID, subject string) erro
 	c.AuditAs(protocol.AuditChange, listener.AuditResource{Type: "topic", Name: cmp.Or(name, id.String()), Detail: "purge"})
 	switch {
 	case c.mayCluster(kmsg.ACLOperationDelete), known && c.mayTopic(kmsg.ACLOperationDelete, name):
-		c.cfg.Retained.Purge(logdirs.PurgedTopic{TopicID: id, MetadataOffset: c.awaitDeletion(ctx, id)})
+		c.cfg.Retained.Purge(logdirs.PurgedTopic{TopicID: id, MetadataOffset: c.awaitDeletion(ctx, id), Erases: true})
 	case known:
 		return errcode.New(errcode.TopicAuthorizationFailed, "purging a deleted topic requires DELETE on the topic")
 	case subject == id.String(): // No broker knows the topic's name, so the client would mistake silence for success.
@@ -86,7 +86,7 @@ func (c *call) purge(ctx context.Context, id kafka.TopicID, subject string) erro
 	return nil
 }
 
-// retainedName returns the name of a topic that this broker retains, or whose deletion it has not applied yet.
+// retainedName returns the name of a topic of which this broker keeps records, or whose deletion it has not applied yet.
 func (c *call) retainedName(id kafka.TopicID) (string, bool) {
 	if t := c.image.Topic(id); t != nil {
 		return t.Name, true
@@ -94,6 +94,11 @@ func (c *call) retainedName(id kafka.TopicID) (string, bool) {
 	for _, l := range c.cfg.LogDirs.Retained.List() {
 		if l.TopicID == id {
 			return l.Topic, true
+		}
+	}
+	for _, a := range slices.Concat(c.cfg.Replicas.TruncationGuard().List(), c.cfg.LogDirs.Strays.Inspect()) {
+		if a.TopicID == id {
+			return a.Topic, true
 		}
 	}
 	return "", false

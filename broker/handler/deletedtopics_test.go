@@ -81,7 +81,7 @@ func TestPurgeRecordsTheOffsetOfAnImageWithoutTheTopic(t *testing.T) {
 	w.publish(&record.RemoveTopicRecord{TopicID: topicID("a")})
 	document, _ := json.Marshal(protocol.DeletedTopicsQuery{Do: protocol.PurgeDeleted, TopicID: topicID("a")})
 	send[*protocol.DocumentResponse](w, 0, protocol.NewDocumentRequest(protocol.KeyDeletedTopics, "a", document))
-	want := logdirs.PurgedTopic{TopicID: topicID("a"), MetadataOffset: w.image.Load().At().Offset}
+	want := logdirs.PurgedTopic{TopicID: topicID("a"), MetadataOffset: w.image.Load().At().Offset, Erases: true}
 	if got := w.dirs.Retained.Purges(); len(got) != 1 || got[0] != want {
 		t.Errorf("got purges %v, want %v", got, want)
 	}

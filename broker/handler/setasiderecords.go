@@ -92,8 +92,8 @@ func (c *call) logProofs(id kafka.TopicID, partition kafka.PartitionID) (proofs 
 	if err != nil || p.Log() == nil {
 		return proofs
 	}
-	requested := p.Log().Deletions().Note().Requested
-	proofs.Requested, proofs.RequestedEpoch = requested.Offset, requested.Epoch
+	note := p.Log().Deletions().Note()
+	proofs.Requested, proofs.Erased, proofs.ErasedEpoch = note.Requested.Offset, note.Erased.Offset, note.Erased.Epoch
 	if size, err := p.Log().VisibleSize(); err == nil {
 		proofs.Size = size
 	}

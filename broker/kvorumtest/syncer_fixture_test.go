@@ -136,12 +136,16 @@ func (s *side) setConfig(t testing.TB, topic, name, value string) {
 }
 
 // overrides returns the configs that are set on a topic.
+// overrides returns the configs that a topic sets to other values than the built-in defaults.
 func (s *side) overrides(t testing.TB, topic string) (all []string) {
 	t.Helper()
 	described := must(s.adm.DescribeTopicConfigs(t.Context(), topic))[0]
 	check(t, described.Err)
 	for _, c := range described.Configs {
-		if c.Source.String() == "DYNAMIC_TOPIC_CONFIG" {
+		if c.Source.String() != "DYNAMIC_TOPIC_CONFIG" {
+			continue
+		}
+		if builtIn, _ := (config.Layers{}).Topic(nil, c.Key); builtIn.String() != *c.Value {
 			all = append(all, c.Key+"="+*c.Value)
 		}
 	}

@@ -239,8 +239,8 @@ func (c clusters) withdrawsACLs(t *testing.T) {
 		equal(t, group, c.destination.groupACLs(t, group), principals)
 	}
 	filter := kadm.NewACLs().AnyResource(name).Allow().AllowHosts().Operations().ResourcePatternType(kadm.ACLPatternLiteral)
-	if got := must(c.destination.adm.DescribeACLs(t.Context(), filter))[0].Described; len(got) != 1 || got[0].Type != kmsg.ACLResourceTypeTopic {
-		t.Errorf("got %v, want the ACL on the topic and none on the transactional ID", got)
+	if got := must(c.destination.adm.DescribeACLs(t.Context(), filter))[0].Described; len(got) != 0 {
+		t.Errorf("got %v, want no ACL on the new topic or the transactional ID", got)
 	}
 }
 

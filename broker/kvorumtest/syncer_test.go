@@ -249,7 +249,9 @@ func (c clusters) copiesACLs(t *testing.T) {
 		"ALLOW User:app READ LITERAL GROUP acl-orders; ALLOW User:app READ LITERAL TOPIC acl-orders; DENY User:bob ALL LITERAL TOPIC acl-orders")
 
 	must(c.source.adm.DeleteACLs(t.Context(), kadm.NewACLs().Allow("User:app").AllowHosts().Topics("acl-").Operations().ResourcePatternType(prefixed)))
-	equal(t, "findings after a revocation", kinds(m.sync().Findings), "[acl-not-at-source:acl-orders]")
+	equal(t, "findings after a revocation", kinds(m.sync().Findings), "[]")
+	allowed := kadm.NewACLs().Topics("acl-orders").Allow().AllowHosts().Operations().ResourcePatternType(kadm.ACLPatternLiteral)
+	eventually(t, "the deletion of the copy", func() bool { return len(must(c.destination.adm.DescribeACLs(t.Context(), allowed))[0].Described) == 0 })
 }
 
 func (c clusters) reportsPermissions(t *testing.T) {

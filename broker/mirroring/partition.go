@@ -34,6 +34,7 @@ type assignment struct {
 	sourceCompacts bool
 	// suspectUpTo is the end offset of the partition's mirror.Suspicion, or 0.
 	suspectUpTo kafka.Offset
+	repairable  bool
 	// emptyMs is a time that precedes the fetches of all records in the log, or 0.
 	emptyMs int64
 }

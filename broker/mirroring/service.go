@@ -231,7 +231,7 @@ func (s *snapshot) assignment(topic *image.Topic, id kafka.PartitionID) assignme
 	}
 	stored := s.partitions[statetable.Partition{Topic: topic.ID, Partition: id}]
 	if stored.Suspect != nil {
-		a.suspectUpTo = stored.Suspect.EndOffset
+		a.suspectUpTo, a.repairable = stored.Suspect.EndOffset, stored.Suspect.Repairable
 	}
 	if stored.Truncate != nil && stored.Truncate.Recopy != nil {
 		a.emptyMs = stored.Truncate.Recopy.SinceMs

@@ -34,7 +34,7 @@ var errSuspicionPending = errors.New("the partition may get other keys than the 
 // requireSuspicion fails until the metadata has a suspicion that covers the offsets below end, and requests at least wanted. The log must not change before
 // that, because the next leader could not tell what has happened.
 func (p *partition) requireSuspicion(end kafka.Offset, wanted mirror.Suspicion) error {
-	if end <= p.suspectUpTo {
+	if end == 0 || end <= p.suspectUpTo && (wanted.Repairable || !p.repairable) {
 		return nil
 	}
 	wanted.EndOffset = max(end, wanted.EndOffset)

@@ -94,12 +94,8 @@ func (ps *Partitions) deleteRecords(in *DeleteRecordsPartition) (*Partition, kaf
 		return nil, 0, errcode.New(errcode.OffsetOutOfRange, "cannot delete records from partition %s up to offset %d: the high watermark is %d", p.name,
 			to, p.Log().HighWatermark())
 	}
-	if p.tiered(p.Log()) { // A crash must not bring back offsets whose remote segments are about to be deleted.
-		err = p.Log().Deletions().AdvanceDurably(to)
-	} else {
-		_, err = p.Log().Deletions().DeleteRecordsTo(to)
-	}
-	if err != nil {
+	// A crash must not bring back offsets whose remote segments are about to be deleted.
+	if err := p.Log().Deletions().Erase(to, p.tiered(p.Log())); err != nil {
 		return nil, 0, ps.failed(p, err)
 	}
 	p.mu.Lock()

@@ -13,11 +13,11 @@ import (
 	"kvorum/metadatalog/record"
 )
 
-// dropUnconfirmed makes a replica delete all but its last segment, as it would on a nearly full disk without a controller.
+// dropUnconfirmed makes a replica delete its segments, as it would on a nearly full disk without a controller.
 func (w *pair) dropUnconfirmed(t *testing.T, l *storage.Log) {
 	t.Helper()
 	config, now := l.Config(), w.leader.ps.clock.Now().UnixMilli()
-	config.RetentionBytes = 1
+	config.RetentionBytes = 0
 	l.SetConfig(config)
 	x, _, err := l.SelectExpired(now)
 	if err == nil {

@@ -186,12 +186,13 @@ func (w *pair) sync(t *testing.T) {
 		}
 		got := w.leader.follow(w.follower.id, in)
 		data, err := got.Records.AppendTo(nil)
+		arrivalMs := got.Records.ArrivalMs()
 		got.Records.Release()
 		if err != nil || got.Err != nil {
 			t.Fatal(err, got.Err)
 		}
 		if _, err := p.ApplyResponse(q.FetchRequest, core.FetchResponse{HighWatermark: got.HighWatermark, LogStart: got.LogStart, Diverging: got.Diverging,
-			Records: len(data) > 0, Note: got.Note}, data); err != nil {
+			Records: len(data) > 0, Note: got.Note, ArrivalMs: arrivalMs}, data); err != nil {
 			t.Fatal(err)
 		}
 		if err := p.Flush(); err != nil {

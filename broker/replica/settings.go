@@ -2,7 +2,6 @@ package replica
 
 import (
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -102,15 +101,14 @@ func newSetting(layers config.Layers, own map[string]string) *setting {
 
 // reconfigure applies changed topic configs and retention holds to the partitions, and passes changes in the followers' broker state to the leaders.
 func (ps *Partitions) reconfigure(c *image.Changes, im *image.Image, set *settings) {
-	topics, all := map[string]bool{}, false
+	self := kafka.NodeID(ps.self)
+	topics, all := map[string]bool{}, brokerdefaults.SourcesOf(c.Old, self) != brokerdefaults.SourcesOf(im, self)
 	for r := range c.Configs() {
 		resource := r.Either().Resource
 		switch {
 		case resource.Type == image.ResourceTopic:
 			topics[resource.Name] = true
-		case resource.Type == image.ResourceBroker && (resource.Name == "" || resource.Name == strconv.Itoa(int(ps.self))):
-			all = true
-		case resource == retentionhold.Resource(), resource == brokerdefaults.Resource():
+		case resource == retentionhold.Resource():
 			all = true
 		}
 	}

@@ -50,13 +50,13 @@ type appendSummary struct {
 
 func (r *appendSummary) add(v batch.View) {
 	if r.batches == 0 {
-		r.first, r.maxTimestamp, r.earliestMs, r.epoch = v.BaseOffset(), v.MaxTimestamp(), v.MaxTimestamp(), v.Epoch()
+		r.first, r.maxTimestamp, r.earliestMs, r.epoch = v.BaseOffset(), v.MaxTimestamp(), math.MaxInt64, v.Epoch()
 	}
 	r.batches++
 	r.size += int64(v.Size())
 	r.last = v.LastOffset()
 	r.maxTimestamp = max(r.maxTimestamp, v.MaxTimestamp())
-	r.earliestMs = min(r.earliestMs, v.MaxTimestamp())
+	r.earliestMs = min(r.earliestMs, max(v.MaxTimestamp(), 0))
 	r.hasProducerID = r.hasProducerID || producer.AffectedBy(v)
 	r.epoch = max(r.epoch, v.Epoch())
 }

@@ -3,6 +3,9 @@ package storage
 import (
 	"math"
 	"sync/atomic"
+
+	"kvorum/broker/deletion"
+	"kvorum/internal/kafka"
 )
 
 // unknownLagMs is longer than any retention, and leaves room for arithmetic.
@@ -17,12 +20,13 @@ type arrival struct {
 	lagMs atomic.Int64
 }
 
-// noteArrival must precede the append's change of the segment's size. earliestMs is the lowest among the largest timestamps of the batches.
+// noteArrival must precede the append's change of the segment's size. earliestMs is the lowest among the largest timestamps of the batches,
+// and 0 if one has none.
 func (s *segment) noteArrival(nowMs, earliestMs int64) {
 	if s.size.Load() == 0 || nowMs > s.arrival.ms.Load() {
 		s.arrival.ms.Store(nowMs)
 	}
-	if lag := nowMs - max(earliestMs, -1); lag > s.arrival.lagMs.Load() {
+	if lag := nowMs - earliestMs; lag > s.arrival.lagMs.Load() {
 		s.arrival.lagMs.Store(lag)
 	}
 }
@@ -35,4 +39,16 @@ func (s *segment) inheritArrival(group ...*segment) {
 	}
 	s.arrival.ms.Store(group[len(group)-1].arrival.ms.Load())
 	s.arrival.lagMs.Store(lagMs)
+}
+
+// firstUnexpired returns the first record that the time limit of a policy may retain. The result is exact enough only if it is below an offset.
+func (l *Log) firstUnexpired(below kafka.Offset, policy deletion.Policy, nowMs int64) (TimestampOffset, error) {
+	all := *l.segments.Load()
+	var lagMs int64
+	for _, s := range all[:floor(all, below-1)+1] {
+		if !policy.TooOld(s.arrival.ms.Load(), nowMs) {
+			lagMs = max(lagMs, s.arrival.lagMs.Load())
+		}
+	}
+	return l.OffsetForTimestamp(max(max(nowMs-policy.Ms, 0)-lagMs, 0))
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"slices"
@@ -104,10 +105,8 @@ func (l *loader) expectIndexes(all []*segment) error {
 		switch e, ok := l.dir.manifest.Segment(s.base); {
 		case ok && (e.Sealed || e.Size == s.size.Load()):
 			s.recorded = &e
-			if e.ArrivalMs != 0 {
-				s.arrival.ms.Store(e.ArrivalMs)
-				s.arrival.lagMs.Store(e.LagMs)
-			}
+			s.arrival.ms.Store(cmp.Or(e.ArrivalMs, s.arrival.ms.Load()))
+			s.arrival.lagMs.Store(e.LagMs)
 			s.aborted.Expect(e.Aborted)
 			s.aborted.Inherited.Store(e.Inherited)
 			s.expect(e)

@@ -191,7 +191,7 @@ func (l *Log) decideClaim(x Expiry, permit deletion.Permit) error {
 	young := noRecord
 	if x.policy.Ms >= 0 && l.tiering.IsLocal() {
 		var err error
-		if young, err = l.OffsetForTimestamp(permit.NowMs - x.policy.Ms); err != nil {
+		if young, err = l.firstUnexpired(x.claim, x.policy, permit.NowMs); err != nil {
 			return err
 		}
 	}

@@ -56,7 +56,7 @@ func (l *Log) measureExcess(nowMs int64) (Excess, error) {
 	policy := selected.policy
 	if policy.Ms >= 0 && start == l.LogStart() { // The search skips the records that an unproven log start offset hides.
 		// If corruption hides the age of the records, only the other rules apply.
-		if found, err := l.OffsetForTimestamp(max(nowMs-policy.Ms, 0) - (*l.segments.Load())[0].arrival.lagMs.Load()); err == nil {
+		if found, err := l.firstUnexpired(l.FirstSegmentBase()+1, policy, nowMs); err == nil {
 			firstUnexpired = found
 		}
 	}

@@ -90,26 +90,43 @@ func (d *Deletions) Claimed() bool {
 // DeleteRecordsTo durably advances the log start offset for an explicit request, and returns the resulting value. Earlier records can no longer be read,
 // and DeleteOldSegments removes the segments that lie entirely below the new offset. An offset above the high watermark causes OFFSET_OUT_OF_RANGE.
 func (d *Deletions) DeleteRecordsTo(to kafka.Offset) (kafka.Offset, error) {
-	return d.deleteRecords(to, false)
+	return d.deleteRecords(to, false, deletion.State.Request)
 }
+
+// Erase carries out a client's DeleteRecords request, which also covers the copies outside the replicas. It is like AdvanceDurably if durably is true, and
+// otherwise like DeleteRecordsTo.
+func (d *Deletions) Erase(to kafka.Offset, durably bool) error {
+	if durably {
+		return d.advanceDurably(to, deletion.State.Erase)
+	}
+	_, err := d.deleteRecords(to, false, deletion.State.Erase)
+	return err
+}
+
+// requestKind adds a proof to a state.
+type requestKind func(deletion.State, deletion.Proof) deletion.State
 
 // AdvanceDurably is like DeleteRecordsTo, but first flushes the records below the offset. A tiered log is also marked as such, even if the log start
 // offset does not change. It does no I/O if all that is already durable.
 func (d *Deletions) AdvanceDurably(to kafka.Offset) error {
+	return d.advanceDurably(to, deletion.State.Request)
+}
+
+func (d *Deletions) advanceDurably(to kafka.Offset, kind requestKind) error {
 	l := d.log
 	if l.RecoveryPoint() < max(to, l.LogStart()) { // A log that ends before its start offset counts as lost.
 		if err := l.Flush(); err != nil {
 			return err
 		}
 	}
-	_, err := d.deleteRecords(to, !l.tiering.IsLocal())
+	_, err := d.deleteRecords(to, !l.tiering.IsLocal(), kind)
 	return err
 }
 
 // deleteRecords implements DeleteRecordsTo. If tiered is true, it marks the log as tiered even if the log start offset does not change.
-func (d *Deletions) deleteRecords(to kafka.Offset, tiered bool) (kafka.Offset, error) {
+func (d *Deletions) deleteRecords(to kafka.Offset, tiered bool, kind requestKind) (kafka.Offset, error) {
 	l := d.log
-	if err := d.request(to, tiered); err != nil {
+	if err := d.request(to, tiered, kind); err != nil {
 		return l.LogStart(), err
 	}
 	// Kafka Streams sends DeleteRecords for busy partitions all the time, so appends must not wait for this fsync.
@@ -125,7 +142,7 @@ func (d *Deletions) deleteRecords(to kafka.Offset, tiered bool) (kafka.Offset, e
 }
 
 // request advances the log start offset without waiting for an fsync, unless the log is tiered.
-func (d *Deletions) request(to kafka.Offset, tiered bool) error {
+func (d *Deletions) request(to kafka.Offset, tiered bool, kind requestKind) error {
 	l := d.log
 	l.appending.Lock()
 	defer l.appending.Unlock()
@@ -140,7 +157,7 @@ func (d *Deletions) request(to kafka.Offset, tiered bool) error {
 		err = d.markTiered()
 	}
 	if err == nil {
-		err = d.change(d.current().Request(deletion.Proof{Offset: to, Epoch: l.epochs.Latest()}))
+		err = d.change(kind(d.current(), deletion.Proof{Offset: to, Epoch: l.epochs.Latest()}))
 	}
 	if err != nil {
 		return l.fail(err)

@@ -126,7 +126,13 @@ func (x *tiered) expireTo(end kafka.Offset) {
 	x.retain()
 }
 
-func (x *tiered) open() { x.t.Helper(); x.Log = mustOpen(x.t, x.o) }
+func (x *tiered) open() {
+	x.t.Helper()
+	x.Log = mustOpen(x.t, x.o)
+	for _, s := range *x.segments.Load() {
+		s.arrival.ms.Store(min(s.arrival.ms.Load(), testNow)) // The files' modification times come from the real clock.
+	}
+}
 
 // stop ends the process, so that the test can change the files and the options before it calls open.
 func (x *tiered) stop(clean bool) {

@@ -39,10 +39,9 @@ const (
 type Config struct {
 	Self kafka.BrokerID
 	Dirs *logdirs.Dirs
-	// SetAside holds the records that replicas have truncated. Requested returns the proof of the DeleteRecords requests that a replica of this broker has
-	// applied, and false if there is no such replica.
-	SetAside  *setaside.Store
-	Requested func(kafka.TopicPartition, kafka.TopicID) (deletion.Proof, bool)
+	// SetAside holds the records that replicas have truncated. Erased returns the deletion.State.Erased of this broker's replica, if it has one.
+	SetAside *setaside.Store
+	Erased   func(kafka.TopicPartition, kafka.TopicID) deletion.Proof
 	// RestoreWindow returns kvorum.topic.restore.window.ms.
 	RestoreWindow func() time.Duration
 	// Image returns the image that the broker has applied. WithImage calls a function with that image, and applies no other image in the meantime.

@@ -17,7 +17,8 @@ import (
 // A purge or a DeleteRecords request also applies to the records that a broker keeps outside its replicas: set-aside copies and strays. Neither is in the
 // metadata log. The broker learns of purges from other brokers, and of DeleteRecords from the proofs of its own replica or of the leader.
 
-// leaderQueryInterval is how often the leaders are asked about the partitions of which this broker has such records but no replica.
+// leaderQueryInterval is how often the leaders are asked about such records. This broker may have no replica, or one that starts too late to hear of
+// a request.
 const leaderQueryInterval = time.Minute
 
 // kept returns the set-aside copies and the inspected strays.
@@ -28,14 +29,13 @@ func (c *Collector) kept() []storage.SetAside {
 
 // Purged reports whether an operator has purged a topic that is not in the metadata. It is safe for concurrent use.
 func (c *Collector) Purged(id kafka.TopicID) bool {
-	return c.cfg.Image().Topic(id) == nil && slices.ContainsFunc(c.cfg.Dirs.Retained.Purges(), func(p logdirs.PurgedTopic) bool { return p.TopicID == id })
+	return c.cfg.Image().Topic(id) == nil && slices.Contains(c.cfg.Dirs.Retained.Erasing(), id)
 }
 
 // EraseKnown applies the DeleteRecords requests that this broker's replicas know. It is safe for concurrent use.
 func (c *Collector) EraseKnown() (err error) {
 	for _, a := range c.kept() {
-		proof, _ := c.ownProof(a)
-		err = errors.Join(err, c.erase(a, proof))
+		err = errors.Join(err, c.erase(a, c.ownProof(a)))
 	}
 	return err
 }
@@ -43,16 +43,15 @@ func (c *Collector) EraseKnown() (err error) {
 // Erase applies the DeleteRecords requests of one partition to a copy or a stray. If the leader does not respond, this broker's own knowledge suffices,
 // because an export must work during an outage. It is safe for concurrent use.
 func (c *Collector) Erase(ctx context.Context, a storage.SetAside) error {
-	own, _ := c.ownProof(a)
 	leader, _ := c.leaderProof(ctx, a)
-	return errors.Join(c.erase(a, own), c.erase(a, leader))
+	return errors.Join(c.erase(a, c.ownProof(a)), c.erase(a, leader))
 }
 
-func (c *Collector) ownProof(a storage.SetAside) (_ deletion.Proof, hosted bool) {
+func (c *Collector) ownProof(a storage.SetAside) deletion.Proof {
 	if t := c.cfg.Image().Topic(a.TopicID); t != nil {
-		return c.cfg.Requested(kafka.TopicPartition{Topic: t.Name, Partition: a.Partition}, t.ID)
+		return c.cfg.Erased(kafka.TopicPartition{Topic: t.Name, Partition: a.Partition}, t.ID)
 	}
-	return deletion.Proof{}, false
+	return deletion.Proof{}
 }
 
 // leaderProof returns the zero proof if no other broker leads the partition.
@@ -62,7 +61,7 @@ func (c *Collector) leaderProof(ctx context.Context, a storage.SetAside) (deleti
 	if p := c.cfg.Image().Partition(a.TopicID, a.Partition); p != nil && p.Leader != c.cfg.Self {
 		proofs, err = c.leaderProofs(ctx, p.Leader, a)
 	}
-	return deletion.Proof{Offset: proofs.Requested, Epoch: proofs.RequestedEpoch}, err
+	return deletion.Proof{Offset: proofs.Erased, Epoch: proofs.ErasedEpoch}, err
 }
 
 func (c *Collector) erase(a storage.SetAside, p deletion.Proof) error {
@@ -90,7 +89,7 @@ func (c *Collector) eraseRequested(ctx context.Context) error {
 	failed := map[kafka.BrokerID]bool{}
 	for _, a := range c.kept() {
 		p := c.cfg.Image().Partition(a.TopicID, a.Partition)
-		if _, hosted := c.ownProof(a); hosted || p == nil || failed[p.Leader] {
+		if p == nil || failed[p.Leader] {
 			continue
 		}
 		proof, unanswered := c.leaderProof(ctx, a)

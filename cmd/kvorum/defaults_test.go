@@ -16,8 +16,9 @@ func TestOneBrokersFileDecidesNoDeletion(t *testing.T) {
 	s := site{t, c.Bootstrap}
 	s.await(exit.OK, "cluster health", `log.retention.ms: "1" on broker 1; "604800000" on brokers 2, 3`,
 		"kvorum cluster config set log.retention.ms=604800000", `offsets.retention.minutes: "1" on broker 1`)
-	s.expect(exit.OK, "topic create orders --replica-assignment 1")
-	s.expect(exit.OK, "topic create probe --replica-assignment 1 -c retention.ms=1")
+	s.expect(exit.OK, "topic create orders -p 1 -r 1")
+	s.expect(exit.OK, "topic create probe -p 1 -r 1 -c retention.ms=1")
+	s.expect(exit.OK, "partitions move orders-0=1 probe-0=1")
 	s.mustProduce("orders", "abc")
 	for range 2 { // The second deletion shows that a whole retention check has seen the records.
 		s.mustProduce("probe", "x")

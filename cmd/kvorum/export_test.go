@@ -98,7 +98,8 @@ func TestExportApplyDiff(t *testing.T) {
 		t.Fatalf("apply: %+v", r)
 	}
 	for _, broker := range []string{from, to} {
-		if r := sh.kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exit.OK || r.stdout != "nothing to change\n" {
+		// Without a SCRAM listener, a supplied password cannot be compared.
+		if r := bareShell.kvorumReads(t, exported.stdout, "diff", "-f", "-", "-b", broker); r.code != exit.OK || !strings.HasSuffix(r.stdout, "nothing to change\n") {
 			t.Errorf("diff: %+v", r)
 		}
 	}

@@ -60,7 +60,7 @@ func TestIncompleteResultsAreNotReportedAsAbsent(t *testing.T) {
 	}
 	c.Stop(2)
 	want(t, kvorum(t, "topic", "purge", "twice", "--yes", "-b", c.Bootstrap).stderr, "specify the topic ID", "broker 2 did not report")
-	done(t, "topic", "purge", "old", "--yes", "-b", c.Bootstrap)
+	want(t, kvorum(t, "topic", "purge", "old", "--yes", "-b", c.Bootstrap).stderr, "specify the topic ID", "broker 2 did not report")
 	if r := kvorum(t, "transaction", "list", "-b", c.Bootstrap); r.code != exit.Failure || strings.Count(r.stdout, "tx") != 1 {
 		t.Errorf("want one transactional ID and a failure, got %+v", r)
 	}

@@ -33,6 +33,9 @@ func Record(im *image.Image, id kafka.BrokerID, report []byte) []record.Message 
 // reports yields the entries of the registered brokers, in the order of their IDs. A fenced broker counts, because it still has replicas.
 func reports(im *image.Image) iter.Seq2[kafka.BrokerID, config.DeletingDefaults] {
 	return func(yield func(kafka.BrokerID, config.DeletingDefaults) bool) {
+		if im.OnlyForeignControllers() { // They do not maintain the entries that a rollback has left.
+			return
+		}
 		for b := range im.Brokers() {
 			if d, ok := table.Get(im, b.ID); ok && !yield(b.ID, d) {
 				return
@@ -61,7 +64,11 @@ func SourcesOf(im *image.Image, self kafka.NodeID) Sources {
 	dynamic := func(name string) *image.ResourceConfig {
 		return im.Config(image.Resource{Type: image.ResourceBroker, Name: name})
 	}
-	return Sources{dynamic(strconv.Itoa(int(self))), dynamic(""), im.Config(Resource())}
+	s := Sources{own: dynamic(strconv.Itoa(int(self))), cluster: dynamic("")}
+	if !im.OnlyForeignControllers() {
+		s.reports = im.Config(Resource())
+	}
+	return s
 }
 
 // SameDynamicConfigs reports whether s and other differ at most in the brokers' reports.

@@ -50,7 +50,7 @@ func differing(name, effective string, brokers map[string][]string) problem.Prob
 	}
 	remedy := "give the config one value in every broker's server.properties, and restart the brokers that change"
 	if k, _ := config.Lookup(config.ScopeNode, name); k.Scopes&config.ScopeCluster != 0 {
-		remedy = fmt.Sprintf("run `kvorum cluster config set %s=%s` with this or another value, or %s", name, cmp.Or(effective, "delete"), remedy)
+		remedy = fmt.Sprintf("run `kvorum cluster config set %s=%s` with this or another value, or %s", name, cmp.Or(effective, "POLICY"), remedy)
 	}
 	return problem.Problem{
 		Kind:    problem.BrokerDefaultsDiffer,

@@ -53,6 +53,17 @@ func HasFeature(features []FeatureRange, name string) bool {
 	return slices.ContainsFunc(features, func(f FeatureRange) bool { return f.Name == name })
 }
 
+// OnlyForeignControllers reports whether controllers are registered, and all of them run Apache Kafka.
+func (im *Image) OnlyForeignControllers() (foreign bool) {
+	for c := range im.Controllers() {
+		if HasFeature(c.Features, FeatureControllerState) {
+			return false
+		}
+		foreign = true
+	}
+	return foreign
+}
+
 // BrokerFeatures returns the features with which a kvorum broker registers.
 func BrokerFeatures() []FeatureRange {
 	return append(SupportedFeatures(),

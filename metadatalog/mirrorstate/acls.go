@@ -25,7 +25,7 @@ func ACLDigest(a image.ACL) string {
 }
 
 // DisownACLs returns the records that remove ACLs from the entries of topics and groups, so that no mirror deletes those ACLs. It applies when a client
-// creates ACLs that already exist, which would otherwise leave no trace.
+// creates ACLs that already exist, which would otherwise leave no trace, and when ACLs are deleted, because a client may create them again.
 func DisownACLs(im *image.Image, acls []image.ACL) []record.Message {
 	return append(disownTopicACLs(im, literalDigests(acls, kmsg.ACLResourceTypeTopic)), disownGroupACLs(im, literalDigests(acls, kmsg.ACLResourceTypeGroup))...)
 }

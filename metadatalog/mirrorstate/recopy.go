@@ -1,6 +1,7 @@
 package mirrorstate
 
 import (
+	"cmp"
 	"slices"
 
 	"kvorum/internal/kafka"
@@ -45,8 +46,10 @@ func (d *decision) storeSuspicions(suspects []mirror.SuspectPartition) {
 			continue
 		}
 		key := statetable.Partition{Topic: s.TopicID, Partition: s.Partition}
-		if stored := partitionEntry(d.Image, key); stored.Suspect == nil || stored.Suspect.EndOffset < s.EndOffset {
-			stored.Suspect = &mirror.Suspicion{EndOffset: s.EndOffset, Repairable: s.Repairable && (stored.Suspect == nil || stored.Suspect.Repairable)}
+		stored := partitionEntry(d.Image, key)
+		old := *cmp.Or(stored.Suspect, &mirror.Suspicion{Repairable: true})
+		if old.EndOffset < s.EndOffset || old.Repairable && !s.Repairable {
+			stored.Suspect = &mirror.Suspicion{EndOffset: max(old.EndOffset, s.EndOffset), Repairable: old.Repairable && s.Repairable}
 			d.add(Partitions.Put(key, stored))
 		}
 	}

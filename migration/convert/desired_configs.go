@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"maps"
 
-	"kvorum/metadatalog/historyid"
+	"kvorum/metadatalog/dispensable"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/zkmode"
 	"kvorum/migration/znode"
@@ -15,7 +15,7 @@ import (
 // config adds the config znode of a topic or broker. A topic always has one. A broker has one only if it has dynamic configs.
 func (w *nodeCollector) config(r image.Resource) {
 	switch err := zkmode.CheckResource(r); {
-	case r == historyid.Resource(): // It identifies the metadata log, so ZooKeeper loses nothing without it.
+	case dispensable.Is(r):
 	case err != nil:
 		if w.im.Config(r) != nil {
 			w.problem(fmt.Sprintf("/config (resource type %d)/%s", r.Type, r.Name), znode.Orphan, fmt.Errorf("%w: the config exists only in the metadata log", err))

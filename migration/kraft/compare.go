@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/historyid"
+	"kvorum/metadatalog/dispensable"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
 	"kvorum/migration"
@@ -130,7 +130,7 @@ func items(im *image.Image, secret func(image.ResourceType, string) bool) iter.S
 			ok = ok && yieldTopic(t, yield)
 		}
 		for r := range im.Configs() {
-			if r.Resource != historyid.Resource() { // Apache Kafka's controllers drop the history ID, and kvorum's draw another one.
+			if !dispensable.Is(r.Resource) {
 				ok = ok && yieldConfig(r, secret, yield)
 			}
 		}

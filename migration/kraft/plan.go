@@ -8,7 +8,7 @@ import (
 
 	"kvorum/internal/kafka"
 	"kvorum/internal/plural"
-	"kvorum/metadatalog/historyid"
+	"kvorum/metadatalog/dispensable"
 	"kvorum/metadatalog/image"
 	"kvorum/migration"
 	"kvorum/migration/convert"
@@ -116,7 +116,7 @@ func brokers(f *Facts) []Broker {
 func count(im *image.Image) Counts {
 	c := Counts{Topics: im.TopicCount(), Partitions: im.PartitionCount(), ACLs: im.ACLCount(), Passwords: len(passwords(im))}
 	for r := range im.Configs() {
-		if r.Resource != historyid.Resource() {
+		if !dispensable.Is(r.Resource) {
 			c.Configs += r.Len()
 		}
 	}

@@ -107,9 +107,9 @@ type Report struct {
 	TopicACLs map[kafka.TopicID][]string `json:"topic_acls,omitempty"`
 }
 
-// Essentials returns what a controller of release 0.10.0 accepts of r.
+// Essentials returns r without the details of stop points and suspicions that a controller of release 0.10.0 rejects.
 func (r Report) Essentials() Report {
-	r.Repaired, r.TopicACLs, r.Sealed, r.Suspects = nil, nil, slices.Clone(r.Sealed), slices.Clone(r.Suspects)
+	r.Sealed, r.Suspects = slices.Clone(r.Sealed), slices.Clone(r.Suspects)
 	for i := range r.Sealed {
 		r.Sealed[i].ProducerCount, r.Sealed[i].Producers = 0, nil
 	}

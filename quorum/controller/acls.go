@@ -153,6 +153,7 @@ func DeleteAcls(in Input, req *kmsg.DeleteACLsRequest) (Decision, *kmsg.DeleteAC
 	res := req.ResponseKind().(*kmsg.DeleteACLsResponse)
 	denied := authorizeAlterACLs(in)
 	var records []record.Message
+	var deleted []image.ACL
 	removed := make(map[kafka.UUID]bool)
 	for _, requested := range req.Filters {
 		r := kmsg.NewDeleteACLsResponseResult()
@@ -173,6 +174,7 @@ func DeleteAcls(in Input, req *kmsg.DeleteACLsRequest) (Decision, *kmsg.DeleteAC
 				r.MatchingACLs = append(r.MatchingACLs, deletedACL(a))
 				if !removed[a.ID] {
 					removed[a.ID] = true
+					deleted = append(deleted, *a)
 					records = append(records, message(&record.RemoveAccessControlEntryRecord{ID: a.ID}))
 				}
 			}
@@ -180,7 +182,7 @@ func DeleteAcls(in Input, req *kmsg.DeleteACLsRequest) (Decision, *kmsg.DeleteAC
 		r.ErrorCode, r.ErrorMessage = report(err)
 		res.Results = append(res.Results, r)
 	}
-	return Decision{Records: records, Atomic: true}, res
+	return Decision{Records: append(records, mirrorstate.DisownACLs(in.Image, deleted)...), Atomic: true}, res
 }
 
 func deletedACL(a *image.ACL) kmsg.DeleteACLsResponseResultMatchingACL {

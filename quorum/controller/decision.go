@@ -28,7 +28,7 @@ type Input struct {
 	NowMs int64
 	// WallAheadMs is how far the wall clock is ahead of NowMs.
 	WallAheadMs int64
-	// PeerWallMs is a time that another node's wall clock has reached, or 0.
+	// PeerWallMs is a time that another node's wall clock has reached without jumping forward, or 0.
 	PeerWallMs int64
 	// ReceivedMs is when the request arrived. It precedes NowMs if the request was deferred.
 	ReceivedMs int64

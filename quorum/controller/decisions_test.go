@@ -16,6 +16,7 @@ import (
 	"kvorum/metadatalog/losses"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
+	"kvorum/metadatalog/sessionepoch"
 	"kvorum/protocol/errcode"
 	"kvorum/protocol/loss"
 )
@@ -300,7 +301,8 @@ func checkStoredConfig(im *image.Image, r *record.ConfigRecord) error {
 		_, err := loss.ParseKey(r.Name)
 		return err
 	}
-	if r.Value == nil || resource.Type == image.ResourceBroker || resource.Type == image.ResourceController && replication.IsResource(resource.Name) {
+	own := resource == sessionepoch.Resource() || resource.Type == image.ResourceController && replication.IsResource(resource.Name)
+	if r.Value == nil || resource.Type == image.ResourceBroker || own {
 		return nil
 	}
 	key, ok := config.Lookup(configScope(resource), r.Name)

@@ -41,7 +41,7 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 		}
 		if err == nil {
 			records = append(records, message(change.record))
-			records = append(records, revocations(in.Image, user, change.record, endSessions)...)
+			records = append(records, revocations(in, user, change.record, endSessions)...)
 		}
 		r := kmsg.NewAlterUserSCRAMCredentialsResponseResult()
 		r.User = user
@@ -51,24 +51,29 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 	return Decision{Records: records, Atomic: true}, res
 }
 
-// revocations returns the records that end a user's other access along with a change of one credential. A delegation token that a deleted user owns or has
-// requested would let that user authenticate for another week.
-func revocations(im *image.Image, user string, change record.Record, endSessions bool) []record.Message {
+// revocations returns the records that end a user's other access along with a change of one credential. A delegation token that the user owns or has requested
+// would let whoever had the password authenticate for another week.
+func revocations(in Input, user string, change record.Record, endSessions bool) []record.Message {
+	im := in.Image
 	_, removal := change.(*record.RemoveUserScramCredentialRecord)
-	deleted := removal && (im.ScramCredential(user, image.ScramSHA256) == nil || im.ScramCredential(user, image.ScramSHA512) == nil)
+	has256, has512 := im.ScramCredential(user, image.ScramSHA256) != nil, im.ScramCredential(user, image.ScramSHA512) != nil
+	var records []record.Message
 	switch {
-	case deleted:
-		records, principal := sessionepoch.Forget(im, user), "User:"+user
-		for t := range im.DelegationTokens() {
-			if t.Owner == principal || t.Requester == principal {
-				records = append(records, tokenRemoval(t))
-			}
-		}
-		return records
+	case removal && (!has256 || !has512):
+		records = sessionepoch.Deleted(im, user)
 	case endSessions:
-		return []record.Message{sessionepoch.Bump(im, user)}
+		records = []record.Message{sessionepoch.Begin(user, in.NextOffset)}
+	case !has256 && !has512:
+		return sessionepoch.Created(im, user, in.NextOffset)
+	default:
+		return nil
 	}
-	return nil
+	for t := range im.DelegationTokens() {
+		if principal := "User:" + user; t.Owner == principal || t.Requester == principal {
+			records = append(records, tokenRemoval(t))
+		}
+	}
+	return records
 }
 
 // scramChange is the change that a request makes to one user.

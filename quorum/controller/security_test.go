@@ -13,6 +13,7 @@ import (
 	"kvorum/metadatalog/describe"
 	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/record"
+	"kvorum/metadatalog/sessionepoch"
 	"kvorum/protocol/errcode"
 )
 
@@ -62,6 +63,7 @@ func TestAlterUserScramCredentials(t *testing.T) {
 			}
 			got = append(got, fmt.Sprintf("%s %s %s", r.User, errcode.Code(r.ErrorCode), text))
 		}
+		d.Records = slices.DeleteFunc(d.Records, func(m record.Message) bool { _, isEpoch := m.Record.(*record.ConfigRecord); return isEpoch })
 		if strings.Join(got, "|") != tc.want || len(d.Records) != tc.records {
 			t.Errorf("%+v: got %d records, %q, want %d, %q", tc.upsertions, len(d.Records), got, tc.records, tc.want)
 		}
@@ -377,5 +379,25 @@ func TestRandomUUIDIsRandom(t *testing.T) {
 			t.Fatalf("got duplicate or reserved ID %s", id)
 		}
 		seen[id] = true
+	}
+}
+
+// A node that was cut off applies both changes at once, and must still end the sessions of the deleted user.
+func TestAUserThatIsCreatedAgainHasAnotherSessionEpoch(t *testing.T) {
+	c := newCluster(t, image.MV43IV0)
+	create := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+		{Name: "svc/app", Mechanism: 1, Iterations: 4096, Salt: []byte{1}, SaltedPassword: []byte{1}},
+	}}
+	remove := &kmsg.AlterUserSCRAMCredentialsRequest{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "svc/app", Mechanism: 1}}}
+	seen := map[sessionepoch.Epoch]bool{}
+	for range 3 {
+		d, _ := AlterUserScramCredentials(c.in, create)
+		c.fold(d.Records...)
+		seen[sessionepoch.Of(c.in.Image, "svc/app")] = true
+		d, _ = AlterUserScramCredentials(c.in, remove)
+		c.fold(d.Records...)
+	}
+	if entries := c.in.Image.Config(sessionepoch.Resource()).Len(); len(seen) != 3 || entries != 1 {
+		t.Errorf("got the epochs %v and %d entries, want three epochs and no entry of a deleted user", seen, entries)
 	}
 }

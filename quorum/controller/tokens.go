@@ -218,7 +218,7 @@ func tokenRemoval(t *image.DelegationToken) record.Message {
 func ExpireTokens(in Input) Decision {
 	var d Decision
 	for token := range in.Image.DelegationTokens() {
-		if tokenExpired(token, min(cmp.Or(in.PeerWallMs, in.NowMs), in.NowMs, in.WallMs())) { // Neither one wrong clock nor a jump may remove a token.
+		if tokenExpired(token, min(cmp.Or(in.PeerWallMs, in.NowMs), in.WallMs())) { // One wrong clock must not remove a token.
 			d.Records = append(d.Records, tokenRemoval(token))
 		}
 	}

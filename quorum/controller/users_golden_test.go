@@ -14,6 +14,7 @@ import (
 	"kvorum/metadatalog/minisr"
 	"kvorum/metadatalog/record"
 	"kvorum/metadatalog/replication"
+	"kvorum/metadatalog/sessionepoch"
 	"kvorum/protocol/errcode"
 )
 
@@ -84,7 +85,8 @@ func TestUserRequestsMatchApacheKafkaLogs(t *testing.T) {
 			got := test.decide(t, in, wrote)
 			got.Records = slices.DeleteFunc(got.Records, func(m record.Message) bool { // Apache Kafka does not distinguish its placeholder from an explicit 1.
 				r, ok := m.Record.(*record.ConfigRecord)
-				return ok && (r.ResourceName == "replication.explicit" || r.Value != nil && *r.Value == replication.MarkedPlaceholder())
+				return ok && (r.ResourceName == "replication.explicit" || r.ResourceName == sessionepoch.Resource().Name ||
+					r.Value != nil && *r.Value == replication.MarkedPlaceholder())
 			})
 			compareRecords(t, in.Image, asWritten(got.Records, wrote), sortConfigs(wrote))
 		})

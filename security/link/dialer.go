@@ -181,3 +181,16 @@ func isAlert(err error) bool {
 	var alert *net.OpError
 	return errors.As(err, &alert) && alert.Op == "remote error"
 }
+
+// User returns the user with whose password the node authenticates on a listener, or "". d may be nil.
+func (d *Dialer) User(listener string) (user string) {
+	if d == nil {
+		return ""
+	}
+	for name, settings := range d.Settings {
+		if name == listener {
+			_, user, _, _ = settings.Password()
+		}
+	}
+	return user
+}

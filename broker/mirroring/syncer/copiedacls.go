@@ -13,6 +13,7 @@ import (
 	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/internal/kafka"
 	"kvorum/metadatalog/mirrorstate"
+	"kvorum/protocol/errcode"
 	"kvorum/protocol/mirror"
 )
 
@@ -74,7 +75,11 @@ func (p *pass) recordCopiedACLs(ctx context.Context, missing, local []core.ACL) 
 	local = localACLs(p.syncer.view().image)
 	exists := setOf(local)
 	missing = slices.DeleteFunc(missing, func(a core.ACL) bool { return exists[a] })
-	if err := p.storeTopicACLs(ctx, p.topicACLsWith(missing, local)); err != nil {
+	if err := p.storeTopicACLs(ctx, p.topicACLsWith(missing, local)); errcode.CodeOf(err) == errcode.InvalidRequest {
+		p.findings.Add(mirror.ACLNotCopied, "", "New ALLOW ACLs of topics are not copied, because their revocation could not be followed. If the controllers "+
+			"are being upgraded, complete that. The active controller has responded: %q", err)
+		missing = slices.DeleteFunc(missing, func(a core.ACL) bool { return a.Type == kmsg.ACLResourceTypeTopic && !a.Denies() })
+	} else if err != nil {
 		return nil, err
 	}
 	return missing, p.storeEntries(ctx, p.entriesWith(missing, local), nil)

@@ -9,11 +9,9 @@ import (
 	"time"
 
 	"kvorum/broker/internal/rpc"
-	"kvorum/broker/mirroring/syncer/core"
 	"kvorum/broker/storage"
 	"kvorum/internal/clock"
 	"kvorum/internal/kafka"
-	"kvorum/metadatalog/image"
 	"kvorum/metadatalog/mirrorstate"
 	"kvorum/metadatalog/statetable"
 	"kvorum/protocol/mirror"
@@ -70,9 +68,7 @@ func (v view) repairOf(self kafka.BrokerID, key statetable.Partition) (r repair,
 	if r.done { // A reassignment can remove the last replica that the suspicion waits for.
 		return r, p.Leader == self && !slices.ContainsFunc(p.Replicas, func(id kafka.BrokerID) bool { return !slices.Contains(s.Repaired, id) })
 	}
-	local, _ := v.image.ConfigValue(image.Resource{Type: image.ResourceTopic, Name: r.name.Topic}, core.MinCompactionLag)
-	return r, slices.Contains(p.Replicas, self) && (p.Leader == self || slices.Contains(s.Repaired, p.Leader)) && !topic.SourceID.IsZero() &&
-		local == topic.Configs[core.MinCompactionLag] // An operator may want to retain more history here.
+	return r, slices.Contains(p.Replicas, self) && (p.Leader == self || slices.Contains(s.Repaired, p.Leader)) && !topic.SourceID.IsZero()
 }
 
 func (s *Syncer) repair(ctx context.Context, r repair) error {
@@ -86,6 +82,9 @@ func (s *Syncer) repair(ctx context.Context, r repair) error {
 		}
 		source := s.newSourceLog(r, l)
 		defer source.close()
+		if err := source.checkCompaction(ctx); err != nil {
+			return err
+		}
 		if err := s.cfg.CompactLike(ctx, l, source.reference(ctx), r.EndOffset); err != nil {
 			return err
 		}

@@ -27,10 +27,9 @@ type logWriter struct {
 	objects, chunks Objects
 	backups         map[format.Key]*logBackup
 	covered         func(coverage)
-	// continues is whether the bucket had unencrypted records when the operator's choice was found to be open, or nil before that. withdrawn has the
-	// partitions whose unencrypted backups are known to be gone.
+	// continues is whether the bucket had unencrypted records when the operator's choice was found to be open, or nil before that.
 	continues *bool
-	withdrawn map[format.Key]bool
+	inspected map[format.Key]inspection
 }
 
 // logBackup is the backup of one partition in one leader epoch.
@@ -62,7 +61,7 @@ func (w *logWriter) round(ctx context.Context) error {
 		if !leads || p.End == 0 || !format.HasGenerations(l.Log.Partition().Topic, l.Log.Config().Compact) {
 			continue
 		}
-		if admitted, err := w.admit(ctx, l.Log.Partition(), p.Key, &uncovered); !admitted {
+		if admitted, err := w.admit(ctx, l.Log.Partition(), p.Key, p.Epoch, &uncovered); !admitted {
 			first = cmp.Or(first, err)
 			continue
 		}

@@ -118,7 +118,7 @@ func New(cfg Config) *Service {
 	s := &Service{cfg: cfg, hasten: make(chan struct{}, 1), rounds: [...]outcome{{"metadata and offsets", now, nil, 0}, {"compacted partitions", now, nil, 0}}}
 	s.metadata = metadataWriter{cfg: &s.cfg, objects: objects, sharedWith: s.setOthers, unknownTopics: s.setUnknown}
 	s.metadata.deletions.topics = map[kafka.TopicID]deletedTopic{}
-	s.logs = logWriter{cfg: &s.cfg, objects: objects, chunks: objects, covered: s.setCoverage, withdrawn: map[format.Key]bool{}}
+	s.logs = logWriter{cfg: &s.cfg, objects: objects, chunks: objects, covered: s.setCoverage, inspected: map[format.Key]inspection{}}
 	s.logs.chunks.EncryptWith = cmp.Or(objects.EncryptWith, cfg.SecretsKey)
 	return s
 }

@@ -315,7 +315,7 @@ func TestProblems(t *testing.T) {
 	expect := func(want ...problem.Kind) {
 		t.Helper()
 		kinds := map[problem.Kind]bool{}
-		for _, p := range s.Problems() {
+		for _, p := range failures(s) {
 			kinds[p.Kind] = true
 		}
 		if got := slices.Sorted(maps.Keys(kinds)); !slices.Equal(got, want) {
@@ -333,7 +333,7 @@ func TestProblems(t *testing.T) {
 		t.Errorf("got %+v", stats)
 	}
 	s.record(&s.rounds[0], time.Now(), nil)
-	for len(s.Problems()) == 0 { // File times are coarse, so the first heartbeats may have the same time.
+	for len(failures(s)) == 0 { // File times are coarse, so the first heartbeats may have the same time.
 		check(t, other.metadata.round(t.Context()))
 		check(t, s.metadata.round(t.Context()))
 	}
@@ -431,7 +431,7 @@ func TestNothingIsWrittenToAnotherLocation(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		s.Run(ctx)
-		if p := s.Problems(); w.store.puts != 0 || len(p) != 2 || !strings.Contains(p[0].Summary, "different location") {
+		if p := failures(s); w.store.puts != 0 || len(p) != 2 || !strings.Contains(p[0].Summary, "different location") {
 			t.Errorf("got %d uploads and the problems %+v", w.store.puts, p)
 		}
 	})

@@ -68,7 +68,7 @@ func TestBackupOfATopicThatIsOnlyAbsentIsRetainedAndReported(t *testing.T) {
 	w, s := backedUp(t)
 	w.deleteTopic(s, false)
 	w.sweepAfter(s, 100*sweepInterval, true)
-	if p := s.Problems(); len(p) != 1 || p[0].Kind != problem.RemoteTopicUnknown {
+	if p := failures(s); len(p) != 1 || p[0].Kind != problem.RemoteTopicUnknown {
 		t.Errorf("got the problems %+v", p)
 	}
 }
@@ -86,8 +86,8 @@ func TestPurgeRemovesTheBackupInTheNextRound(t *testing.T) {
 	if err := unconfirmed.metadata.round(t.Context()); !errors.Is(err, errUnconfirmed) || len(w.logObjects()) == 0 {
 		t.Errorf("without a confirmation: got %v and the objects %v", err, w.logObjects())
 	}
-	if check(t, s.metadata.round(t.Context())); len(w.logObjects()) > 0 || len(s.Problems()) > 0 {
-		t.Errorf("got the objects %v and the problems %+v", w.logObjects(), s.Problems())
+	if check(t, s.metadata.round(t.Context())); len(w.logObjects()) > 0 || len(failures(s)) > 0 {
+		t.Errorf("got the objects %v and the problems %+v", w.logObjects(), failures(s))
 	}
 }
 

@@ -21,34 +21,41 @@ type coverage struct {
 	omitted, undecided []string
 }
 
+// inspection is what a leader has found of its partition's backup. Only another leader can change whether that is encrypted.
+type inspection struct {
+	epoch     kafka.LeaderEpoch
+	choice    config.Choice
+	encrypted bool
+}
+
 // admit reports whether a partition may be uploaded, and adds it to c if health must name it.
-func (w *logWriter) admit(ctx context.Context, name kafka.TopicPartition, key format.Key, c *coverage) (bool, error) {
+func (w *logWriter) admit(ctx context.Context, name kafka.TopicPartition, key format.Key, epoch kafka.LeaderEpoch, c *coverage) (bool, error) {
 	choice := w.cfg.Unencrypted()
 	if choice != config.Undecided {
 		w.continues = nil
 	}
-	switch {
-	case w.chunks.EncryptWith != nil || kafka.InternalTopic(name.Topic):
+	if w.chunks.EncryptWith != nil || kafka.InternalTopic(name.Topic) || choice == config.Allowed {
+		delete(w.inspected, key)
 		return true, nil
-	case choice == config.Allowed:
-		delete(w.withdrawn, key)
-		return true, nil
-	case choice == config.Forbidden:
-		c.omitted = append(c.omitted, name.String())
-		return false, w.withdraw(ctx, key)
-	case w.continues == nil:
+	}
+	if choice == config.Undecided && w.continues == nil {
 		found, err := w.uploadedUserRecords(ctx)
 		if err != nil {
 			return false, err
 		}
 		w.continues = &found
 	}
-	if *w.continues {
+	admitted, err := choice == config.Undecided && *w.continues, error(nil)
+	if admitted || choice == config.Forbidden {
+		err = w.inspect(ctx, key, inspection{epoch: epoch, choice: choice})
+	}
+	// An encrypted backup shows that this broker has only lost its key.
+	if admitted = admitted && err == nil && !w.inspected[key].encrypted; admitted {
 		c.undecided = append(c.undecided, name.String())
 	} else {
 		c.omitted = append(c.omitted, name.String())
 	}
-	return *w.continues, nil
+	return admitted, err
 }
 
 // uploadedUserRecords reports whether the bucket has an unencrypted backup of a user topic.
@@ -62,7 +69,7 @@ func (w *logWriter) uploadedUserRecords(ctx context.Context) (bool, error) {
 			continue
 		}
 		for _, listed := range b.partitions {
-			if unencrypted, known, err := w.isUnencrypted(ctx, listed); known || err != nil {
+			if unencrypted, _, err := w.isUnencrypted(ctx, listed); unencrypted || err != nil {
 				return unencrypted, err
 			}
 		}
@@ -85,20 +92,22 @@ func (w *logWriter) isUnencrypted(ctx context.Context, listed []format.LogObject
 	return false, false, nil
 }
 
-// withdraw deletes the backup of a partition if it is unencrypted. An encrypted one remains, because this broker may only have lost its key.
-func (w *logWriter) withdraw(ctx context.Context, key format.Key) error {
-	if w.withdrawn[key] {
+// inspect updates w.inspected, and deletes an unencrypted backup if that is forbidden.
+func (w *logWriter) inspect(ctx context.Context, key format.Key, now inspection) error {
+	if last, ok := w.inspected[key]; ok && last.epoch == now.epoch && last.choice == now.choice {
 		return nil
 	}
 	listed, err := w.objects.ListLog(ctx, key)
 	if err != nil {
 		return err
 	}
-	unencrypted, _, err := w.isUnencrypted(ctx, listed)
-	if unencrypted {
+	unencrypted, known, err := w.isUnencrypted(ctx, listed)
+	if unencrypted && now.choice == config.Forbidden {
 		err = w.objects.deleteLogs(ctx, listed)
 	}
-	w.withdrawn[key] = err == nil
+	if now.encrypted = known && !unencrypted; err == nil {
+		w.inspected[key] = now
+	}
 	return err
 }
 

@@ -100,3 +100,8 @@ func TestDeletedRecordsLeaveTheBackupOfAnIdlePartition(t *testing.T) {
 		}
 	}
 }
+
+// failures returns the problems other than the lack of a key.
+func failures(s *Service) []problem.Problem {
+	return slices.DeleteFunc(s.Problems(), func(p problem.Problem) bool { return p.Kind == problem.BackupIncomplete })
+}

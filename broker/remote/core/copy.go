@@ -31,6 +31,7 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 		return Segment{}, false
 	}
 	s, start, end := local[next-1], local[first].Base, local[next].Base
+	s.ArrivalMs = min(s.ArrivalMs, nowMs) // The clock may have been ahead, which would hold up retention for as long.
 	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.LastWrittenMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}

@@ -17,6 +17,8 @@ type PurgedTopic struct {
 	TopicID kafka.TopicID `json:"topic_id"`
 	// MetadataOffset is the metadata offset that a broker had applied when it received the purge. Any later restore has a higher offset.
 	MetadataOffset kafka.Offset `json:"metadata_offset"`
+	// Erases is true if the purge also covers set-aside records and backups. The purges of release 0.10.0 did not.
+	Erases bool `json:"erases,omitempty"`
 }
 
 // covers reports whether the purge was made for the deletion of a log, or for a later deletion.
@@ -52,7 +54,8 @@ func (r *Retained) purge(p PurgedTopic, selected func(*RetainedLog) bool) {
 // notePurged adds a purge to the list, and reports whether the list has changed. r.mu must be held unless r is not shared yet.
 func (r *Retained) notePurged(p PurgedTopic) bool {
 	if at := slices.IndexFunc(r.purged, func(other PurgedTopic) bool { return other.TopicID == p.TopicID }); at >= 0 {
-		if r.purged[at].MetadataOffset >= p.MetadataOffset {
+		old := r.purged[at]
+		if p.MetadataOffset, p.Erases = max(p.MetadataOffset, old.MetadataOffset), p.Erases || old.Erases; p == old {
 			return false
 		}
 		r.purged = slices.Delete(r.purged, at, at+1)
@@ -77,6 +80,24 @@ func (r *Retained) Purges() Purges {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	return slices.Clone(r.purged)
+}
+
+// Erasing returns the topics whose other copies a purge covers. It omits a topic that has been restored and deleted again since.
+func (r *Retained) Erasing() (ids []kafka.TopicID) {
+	purges := r.Purges()
+	if len(purges) == 0 {
+		return nil
+	}
+	deletedAt := map[kafka.TopicID]kafka.Offset{}
+	for _, k := range r.List() {
+		deletedAt[k.TopicID] = max(deletedAt[k.TopicID], k.MetadataOffset)
+	}
+	for _, p := range purges {
+		if p.Erases && deletedAt[p.TopicID] <= p.MetadataOffset {
+			ids = append(ids, p.TopicID)
+		}
+	}
+	return ids
 }
 
 func (r *Retained) isPurged(k *RetainedLog) bool {

@@ -124,7 +124,7 @@ func TestPurgedBeforeTheDeletion(t *testing.T) {
 	for i := range 2 {
 		appendN(t, mustCreate(t, d, part("t", i)), 1, 1, 50, 0)
 	}
-	d.Retained.Purge(PurgedTopic{topicA, 10})
+	d.Retained.Purge(PurgedTopic{TopicID: topicA, MetadataOffset: 10})
 	if err := d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 2, MetadataOffset: 10},
 		RetainedLog{Topic: "t", TopicID: topicA, Partition: 1, Partitions: 2, MetadataOffset: 10}); err != nil {
 		t.Fatal(err)

@@ -77,7 +77,7 @@ func TestRetainedLogs(t *testing.T) {
 		if err := d.DeleteAndRetain(day.Milliseconds(), RetainedLog{Topic: "other", TopicID: topicA, Partition: 1, Partitions: 3}); err != nil {
 			t.Fatal(err)
 		}
-		d.Retained.Purge(PurgedTopic{topicA, 10})
+		d.Retained.Purge(PurgedTopic{TopicID: topicA, MetadataOffset: 10})
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if n := storagetest.CountSuffix(storagetest.ListAll(t, mem, "/a"), "-delete"); n != 0 {

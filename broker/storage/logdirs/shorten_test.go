@@ -34,9 +34,7 @@ func TestShortenOnLowDiskSpace(t *testing.T) {
 		"by size":                                {hw: 100, change: func(c *storage.LogConfig) { c.RetentionBytes = 20 * size }, start: 80, records: 20},
 		"by size, limited by the high watermark": {hw: 60, change: func(c *storage.LogConfig) { c.RetentionBytes = 20 * size }, start: 60, records: 40},
 		"by time":                                {hw: 100, change: func(c *storage.LogConfig) { c.RetentionMs = 205_000 }, start: 70, records: 30},
-		"by time, late record without timestamp": {hw: 100, change: func(c *storage.LogConfig) { c.RetentionMs = 205_000 }, untimed: 60, start: 60,
-			records: 40},
-		"by time, early record without timestamp": {hw: 100, change: func(c *storage.LogConfig) { c.RetentionMs = 205_000 }, untimed: 10, records: 100},
+		"by time, record without timestamp":      {hw: 100, change: func(c *storage.LogConfig) { c.RetentionMs = 205_000 }, untimed: 10, records: 100},
 		"compacted log ignores retention": {hw: 100, change: func(c *storage.LogConfig) { c.Delete, c.Compact, c.RetentionBytes = false, true, 0 },
 			records: 100},
 	} {
@@ -55,11 +53,12 @@ func TestShortenOnLowDiskSpace(t *testing.T) {
 				var want [][]byte
 				for i := range 100 {
 					timestamp := time.Now().UnixMilli() + int64(i-90)*10_000 // Far enough apart that the exact time of the retention check does not matter.
+					arrival := timestamp
 					if i > 0 && i == c.untimed {
 						timestamp = -1
 					}
 					data := storagetest.Records(1, size, timestamp)
-					if _, err := l.AppendLeader(data, 0, storage.AppendOptions{NowMs: time.Now().UnixMilli()}); err != nil {
+					if _, err := l.AppendLeader(data, 0, storage.AppendOptions{NowMs: arrival}); err != nil {
 						t.Fatal(err)
 					}
 					want = append(want, data)

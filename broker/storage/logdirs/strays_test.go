@@ -165,7 +165,7 @@ func TestHoldOutlastsWindowAndRestart(t *testing.T) {
 
 func TestPurgesSurviveARestart(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
-	d.Retained.Purge(PurgedTopic{topicA, 10})
+	d.Retained.Purge(PurgedTopic{TopicID: topicA, MetadataOffset: 10})
 	if d = reopen(t, d); len(d.Retained.Purges()) != 1 {
 		t.Errorf("got purged topics %v", d.Retained.Purges())
 	}
@@ -178,14 +178,14 @@ func TestPurgesSurviveARestart(t *testing.T) {
 func TestOutdatedPurgeSparesALaterDeletion(t *testing.T) {
 	d := mustOpenDirs(t, dirsOptions(t, pebblevfs.NewMem(), "/a"))
 	appendN(t, mustCreate(t, d, part("t", 0)), 1, 1, 50, 0)
-	outdated := PurgedTopic{topicA, 10}
+	outdated := PurgedTopic{TopicID: topicA, MetadataOffset: 10}
 	d.Retained.Purge(outdated)
 	mustSucceed(t, d.DeleteAndRetain(1<<40, RetainedLog{Topic: "t", TopicID: topicA, Partitions: 1, MetadataOffset: 11}))
 	d = reopen(t, d)
 	if d.Retained.LearnPurge(outdated); len(d.Retained.List()) != 1 {
 		t.Fatal("the purge of an earlier deletion removed the log")
 	}
-	if d.Retained.LearnPurge(PurgedTopic{topicA, 12}); len(d.Retained.List()) != 0 {
+	if d.Retained.LearnPurge(PurgedTopic{TopicID: topicA, MetadataOffset: 12}); len(d.Retained.List()) != 0 {
 		t.Error("the purge of this deletion did not remove the log")
 	}
 	if d.Retained.LearnPurge(outdated); d.Retained.Purges()[0].MetadataOffset != 12 {

@@ -66,7 +66,7 @@ func TestRemovingLogsRewritesTheCheckpointsAtMostOnce(t *testing.T) {
 			t.Fatalf("%d checkpoint writes for a log without records, want 0 (%v)", writes.Load(), err)
 		}
 	}
-	d.Retained.Purge(PurgedTopic{topicA, 10})
+	d.Retained.Purge(PurgedTopic{TopicID: topicA, MetadataOffset: 10})
 	if err := d.DeleteAndRetain(1000, purged...); err != nil || writes.Load() != 1 {
 		t.Errorf("%d checkpoint writes for a purged topic, want 1 (%v)", writes.Load(), err)
 	}

@@ -186,6 +186,7 @@ kvorum.raft.tls.key.file: text
 kvorum.raft.voters: text
 kvorum.remote.backup.interval.ms: integer
 kvorum.remote.backup.public.key.file: text
+kvorum.remote.backup.unencrypted.enable: boolean
 kvorum.remote.copy.max.age.ms: integer
 kvorum.remote.metadata.accept.incomplete: boolean
 kvorum.remote.metadata.max.bytes: integer
@@ -194,6 +195,7 @@ kvorum.remote.storage.delete.inherited: boolean
 kvorum.remote.storage.url: text
 kvorum.replica.slow.follower.ms: integer
 kvorum.sasl.oauthbearer.unsecured: boolean
+kvorum.sasl.password.change.grace.ms: integer
 kvorum.scrub.bytes.per.second: integer
 kvorum.scrub.interval.ms: integer
 kvorum.serve.without.quorum.acks.all: boolean

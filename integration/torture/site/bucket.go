@@ -4,8 +4,14 @@ package site
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/pem"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 
 	"kvorum/broker/remote/object"
 	"kvorum/integration/kit/network"
@@ -23,6 +29,21 @@ func (s *Site) startBucket() {
 	s.Must(err)
 	s.BucketProxy.Serve(s.T, listener)
 	s.bucketEndpoint = "http://" + listener.Addr().String()
+	s.createBackupKeys()
+}
+
+// BackupKey returns the path of the "public" or the "private" key with which all clusters encrypt their backups.
+func (s *Site) BackupKey(half string) string { return filepath.Join(s.Dir, "backup-"+half+".pem") }
+
+func (s *Site) createBackupKeys() {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	s.Must(err)
+	public, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
+	s.Must(err)
+	private, err := x509.MarshalPKCS8PrivateKey(key)
+	s.Must(err)
+	s.Must(os.WriteFile(s.BackupKey("public"), pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: public}), 0o644))
+	s.Must(os.WriteFile(s.BackupKey("private"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), 0o600))
 }
 
 // BucketURL returns the value of kvorum.remote.storage.url. The prefix is the cluster's name.

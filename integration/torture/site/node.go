@@ -120,6 +120,7 @@ func (n *Node) Install() {
 	}
 	if layout.Tiered {
 		configs["kvorum.remote.storage.url"] = n.Cluster.BucketURL()
+		configs["kvorum.remote.backup.public.key.file"] = s.BackupKey("public")
 	}
 	if layout.Unflushed {
 		configs["log.flush.interval.messages"] = fmt.Sprint(int64(math.MaxInt64)) // Earlier releases accept only a number.

@@ -104,7 +104,8 @@ func (s step) restoreCluster(ctx context.Context) (drill *site.Cluster, err erro
 		drill, nodes = s.FormatCluster(s.T.Context(), fmt.Sprintf("drill%.0f", s.Timeline.Elapsed().Seconds()), plan.Layout{Tiered: true})
 		drill.Recovery.Lock() // The operator does not attend to a drill.
 		for _, n := range nodes {
-			if err := n.Run(ctx, "cluster restore --from %s --config server.properties --broker-ids 1,2,3", s.Main.BucketURL()).Err(); err != nil {
+			const command = "cluster restore --from %s --config server.properties --broker-ids 1,2,3 --key %s"
+			if err := n.Run(ctx, command, s.Main.BucketURL(), s.BackupKey("private")).Err(); err != nil {
 				for _, n := range nodes {
 					n.Retire()
 				}

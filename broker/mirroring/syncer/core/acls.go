@@ -24,6 +24,8 @@ const maxACLBytes = 64 << 20
 // wildcard is the literal name that matches every resource, and the host that matches every client.
 const wildcard = "*"
 
+const anyUser = "User:*"
+
 // Resource is a topic or a group.
 type Resource struct {
 	Type kmsg.ACLResourceType
@@ -53,7 +55,7 @@ type ACL struct {
 }
 
 // denyWrites is the rule that a promotion or an operator puts on source topics to stop their producers. A copy would stop them at the destination too.
-var denyWrites = Rule{"User:*", wildcard, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny}
+var denyWrites = Rule{anyUser, wildcard, kmsg.ACLOperationWrite, kmsg.ACLPermissionTypeDeny}
 
 // isPromotionDenial reports whether a is an ACL that a promotion creates.
 func (a ACL) isPromotionDenial() bool {
@@ -159,25 +161,31 @@ func lacking(r Resource, wanted, existing map[Rule]bool, findings *Findings) (cr
 	return create
 }
 
-// RevokedACLs returns the copies whose rules no longer apply to their resources at the source. A DENY ACL remains while its resource has an ALLOW ACL that
-// is neither a copy nor at the source, so that no revocation widens the access that an operator has granted.
+// RevokedACLs returns the copies whose rules no longer apply to their resources at the source. A DENY ACL remains while it limits an ALLOW ACL that is neither
+// a copy nor at the source, so that no revocation widens the access that an operator has granted.
 func RevokedACLs(source, destination []ACL, copied func(ACL) bool) (revoked []ACL) {
-	from, wanted, granted := indexACLs(source), map[Resource]map[Rule]bool{}, map[Resource]bool{}
+	from, own, wanted := indexACLs(source), []ACL(nil), map[Resource]map[Rule]bool{}
 	for _, a := range destination {
-		if wanted[a.Resource] == nil && copied(a) {
+		if !copied(a) {
+			own = append(own, a)
+			continue
+		}
+		if wanted[a.Resource] == nil {
 			wanted[a.Resource] = from.applying(a.Resource)
 		}
-	}
-	for _, a := range destination {
-		switch rules := wanted[a.Resource]; {
-		case a.Prefixed, rules == nil, rules[a.Rule]:
-		case copied(a):
+		if !wanted[a.Resource][a.Rule] {
 			revoked = append(revoked, a)
-		case !a.Denies():
-			granted[a.Resource] = true
 		}
 	}
-	return slices.DeleteFunc(revoked, func(a ACL) bool { return a.Denies() && granted[a.Resource] })
+	if !slices.ContainsFunc(revoked, ACL.Denies) {
+		return revoked
+	}
+	granted := indexACLs(own)
+	return slices.DeleteFunc(revoked, func(a ACL) bool {
+		return a.Denies() && slices.ContainsFunc(slices.Collect(maps.Keys(granted.applying(a.Resource))), func(r Rule) bool {
+			return !r.Denies() && !wanted[a.Resource][r] && (r.Principal == a.Principal || r.Principal == anyUser || a.Principal == anyUser)
+		})
+	})
 }
 
 func compareRules(a, b Rule) int {

@@ -41,12 +41,15 @@ func TestPlanACLs(t *testing.T) {
 
 func TestPlanACLsCopiesAllOrNoneOfAResource(t *testing.T) {
 	var source []ACL
-	for i := range MaxACLs/2 + 1 {
+	for i := range mirror.MaxCopiedACLs {
 		source = append(source, ACL{Resource: Resource{kmsg.ACLResourceTypeTopic, "*"}, Rule: Rule{Principal: fmt.Sprint("User:", i)}})
 	}
 	findings := &Findings{}
-	planned := PlanACLs([]Resource{{kmsg.ACLResourceTypeTopic, "a"}, {kmsg.ACLResourceTypeTopic, "b"}}, source, nil, findings)
-	equal(t, "ACLs", len(planned), fmt.Sprint(len(source)))
+	var topics []Resource
+	for i := range MaxACLs/len(source) + 1 {
+		topics = append(topics, Resource{kmsg.ACLResourceTypeTopic, fmt.Sprint(i)})
+	}
+	equal(t, "ACLs", len(PlanACLs(topics, source, nil, findings)), fmt.Sprint((len(topics)-1)*len(source)))
 	equal(t, "findings", kinds(findings), "[acl-not-copied]")
 }
 
@@ -78,6 +81,7 @@ func TestRevokedACLs(t *testing.T) {
 		"revoked":                       {nil, []ACL{app, denied}, []ACL{app, denied}},
 		"an operator's ACL":             {nil, []ACL{local}, nil},
 		"a DENY that limits such ACLs":  {nil, []ACL{local, denied}, nil},
+		"a DENY that limits a prefix":   {nil, []ACL{acl("ord", true, "User:*", allow), denied}, nil},
 		"a DENY that the source lifted": {[]ACL{local}, []ACL{local, denied}, []ACL{denied}},
 	} {
 		equal(t, name, RevokedACLs(c.source, c.destination, func(a ACL) bool { return a == app || a == denied }), fmt.Sprint(c.want))

@@ -130,17 +130,15 @@ func Follow(t SourceTopic, values map[string]string, local LocalTopic, defaults 
 		}
 		current, _ := defaults.Topic(local.Overrides, name)
 		next, _ := defaults.Topic(map[string]string{name: value}, name)
-		waits := (!accept || !changed) && deletesRecords(name, current, next, policy.List)
+		waits := !accept && deletesRecords(name, current, next, policy.List)
 		if waits {
 			interim := interimValue(name, current, next)
-			if changed { // Otherwise the topic only had a longer default, which lasts as an operator's override would.
-				pending = append(pending, name+" from "+strconv.Quote(interim)+" to "+strconv.Quote(value))
-			}
+			pending = append(pending, name+" from "+strconv.Quote(interim)+" to "+strconv.Quote(value))
 			value = interim
 			next, _ = defaults.Topic(map[string]string{name: value}, name)
 		}
 		differs := current.String() != value
-		if changed && (!waits || differs) {
+		if !waits || differs || !changed { // A change is pending for as long as the stored value differs from the source's.
 			report.Configs[name] = value
 		}
 		if differs || !pinned {

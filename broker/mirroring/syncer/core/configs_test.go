@@ -63,7 +63,7 @@ func TestFollowAsksBeforeDeletingRecords(t *testing.T) {
 		"a size limit":           {"retention.bytes=-1", "", "retention.bytes=5", "retention.bytes:-1", "retention.bytes:5"},
 		"a default is pinned":    {"retention.bytes=-1", "", "retention.bytes=-1", "retention.bytes:-1", ""},
 		"a shorter default":      {"retention.ms=-1", "", "retention.ms=-1", "retention.ms:-1", ""},
-		"a longer default":       {"retention.ms=5", "", "retention.ms=5", "retention.ms:604800000", ""},
+		"a longer default":       {"retention.ms=5", "", "retention.ms=5", "retention.ms:604800000", "retention.ms:5"},
 		"compaction":             {"cleanup.policy=delete", "", compact, "cleanup.policy:", "cleanup.policy:compact"},
 		"no more compaction":     {compact, compact, "cleanup.policy=delete", "cleanup.policy:", "cleanup.policy:delete"},
 		"a change is reverted":   {"cleanup.policy=", "cleanup.policy=", "cleanup.policy=delete", "", "cleanup.policy:delete"},

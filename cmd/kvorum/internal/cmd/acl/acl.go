@@ -78,7 +78,7 @@ func createACLs(ctx context.Context, cmd *cobra.Command, c *admin.Cluster, entri
 		}
 	}
 	if !dryRun {
-		if err := claimGroupACLs(ctx, c, entries, toCreate); err != nil {
+		if err := claimACLs(ctx, c, entries, toCreate); err != nil {
 			return err
 		}
 	}

@@ -12,9 +12,11 @@ import (
 	"kvorum/admin/security"
 )
 
-// claimGroupACLs creates the existing group ACLs among wanted again. They may be copies, which a mirror deletes unless a client has created them too.
-func claimGroupACLs(ctx context.Context, c *admin.Cluster, wanted, missing []security.ACL) error {
-	existing := slices.DeleteFunc(slices.Clone(wanted), func(a security.ACL) bool { return a.Type != kmsg.ACLResourceTypeGroup || slices.Contains(missing, a) })
+// claimACLs creates the existing topic and group ACLs among wanted again. They may be copies, which a mirror deletes unless a client has created them too.
+func claimACLs(ctx context.Context, c *admin.Cluster, wanted, missing []security.ACL) error {
+	existing := slices.DeleteFunc(slices.Clone(wanted), func(a security.ACL) bool {
+		return a.Type != kmsg.ACLResourceTypeGroup && a.Type != kmsg.ACLResourceTypeTopic || slices.Contains(missing, a)
+	})
 	if len(existing) == 0 {
 		return nil
 	}
