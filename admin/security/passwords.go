@@ -51,27 +51,30 @@ type PasswordChange struct {
 	EndSessions bool
 }
 
-// ChangePassword replaces the password of all of a user's credentials, so that the previous password stops working. It changes nothing, and returns false, if
-// the user is known to have that password already, because brokers would otherwise end the user's sessions.
+// ChangePassword replaces the password of all of a user's credentials, so that the previous password stops working. It returns false if the user is known to
+// have that password already. It then changes nothing unless the sessions are to end.
 func ChangePassword(ctx context.Context, cl connection.Cluster, u User, password string, how PasswordChange) (changed bool, err error) {
 	c := conn.Of(cl)
 	if how.EndSessions {
 		if err := CheckEndSessions(ctx, c); err != nil {
 			return false, err
 		}
-	} else if how.Iterations == 0 {
-		if same, _ := HasPassword(ctx, c, u, password); same { // If the result is unknown, setting the password is safe.
-			return false, nil
-		}
+	}
+	same := false
+	if how.Iterations == 0 {
+		same, _ = HasPassword(ctx, c, u, password) // If the result is unknown, setting the password is safe.
+	}
+	if same && !how.EndSessions {
+		return false, nil
 	}
 	for i, credential := range u.Credentials {
 		credential.Iterations = cmp.Or(how.Iterations, credential.Iterations)
 		// Before the last change, a client could authenticate again with the previous password.
 		if err := setCredential(ctx, c, u.Name, password, credential, how.EndSessions && i == len(u.Credentials)-1); err != nil {
-			return i > 0, err
+			return i > 0 && !same, err
 		}
 	}
-	return true, nil
+	return !same, nil
 }
 
 // CheckEndSessions returns an error if the cluster cannot end a user's sessions on request.

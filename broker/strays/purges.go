@@ -18,7 +18,7 @@ import (
 
 const (
 	// purgeQueryInterval is how often a broker with logs of deleted topics asks each other broker for purges. A purge reaches every running broker
-	// directly, so the repetition only covers a pause or a network partition.
+	// directly, and one that was fenced asks when it returns. The repetition covers a broker that only the client could not reach.
 	purgeQueryInterval = 10 * time.Minute
 	// purgeRetryInterval is the pause after a failed query.
 	purgeRetryInterval = time.Minute
@@ -29,6 +29,8 @@ type purges struct {
 	due map[kafka.BrokerID]time.Time
 	// asked has the deleted topics that have triggered a query ahead of schedule.
 	asked map[kafka.TopicID]bool
+	// registration is this broker's registration at the last pass. It is replaced whenever the broker is fenced or unfenced.
+	registration *image.Broker
 }
 
 // learnPurges applies the purges of other brokers. A purge only shortens the restore window of the deletion that it was made for, and
@@ -54,6 +56,9 @@ func (c *Collector) learnPurges(ctx context.Context, im *image.Image) {
 		}
 	}
 	c.purges.asked = urgent
+	if own := im.Broker(c.cfg.Self); own != c.purges.registration {
+		c.purges.registration, c.purges.due = own, nil
+	}
 	if len(deleted) == 0 {
 		return
 	}

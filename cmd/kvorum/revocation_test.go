@@ -135,7 +135,7 @@ func TestChangingAPasswordEndsSessionsOnRequest(t *testing.T) {
 	if c.ops("second", "user password app --yes --password env:NEW"); !served() {
 		t.Error("the session ended before the grace period")
 	}
-	if c.ops("second", "user password app --yes --password env:NEW --end-sessions"); served() {
+	if want(t, c.ops("second", "user password app --yes --password env:NEW --end-sessions"), "unchanged and still valid"); served() {
 		t.Error("the session survived --end-sessions")
 	}
 	c.must(c.login("app", "second"))

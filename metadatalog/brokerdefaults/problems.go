@@ -50,12 +50,12 @@ func differing(name, effective string, brokers map[string][]string) problem.Prob
 	}
 	remedy := "give the config one value in every broker's server.properties, and restart the brokers that change"
 	if k, _ := config.Lookup(config.ScopeNode, name); k.Scopes&config.ScopeCluster != 0 {
-		remedy = fmt.Sprintf("run `kvorum cluster config set %s=%s` with this or another value, or %s", name, cmp.Or(effective, "POLICY"), remedy)
+		remedy = fmt.Sprintf("run `kvorum cluster config set %s=%s` with the value that you intend, or %s", name, cmp.Or(effective, "POLICY"), remedy)
 	}
 	return problem.Problem{
 		Kind:    problem.BrokerDefaultsDiffer,
 		Summary: fmt.Sprintf("the brokers' server.properties differ in %s: %s", name, strings.Join(parts, "; ")),
-		Impact:  fmt.Sprintf("all brokers apply the least destructive value, %q, so they may use more disk space than planned", effective),
+		Impact:  "all brokers apply the least destructive value, " + cmp.Or(effective, "which neither deletes nor compacts") + ", so they may use more disk space",
 		Remedy:  remedy,
 	}
 }

@@ -29,11 +29,11 @@ func pagedStore(t *testing.T, faulty string, failures int32) *S3 {
 		w.Header().Set("Content-Type", "application/xml")
 		switch {
 		case !r.URL.Query().Has("continuation-token"):
-			io.WriteString(w, firstPage)
+			_, _ = io.WriteString(w, firstPage)
 		case requests.Add(1) <= failures:
-			io.WriteString(w, faulty)
+			_, _ = io.WriteString(w, faulty)
 		default:
-			io.WriteString(w, lastPage)
+			_, _ = io.WriteString(w, lastPage)
 		}
 	})))
 }
@@ -71,7 +71,7 @@ func TestErrorDocumentWithStatus200FailsEveryOperation(t *testing.T) {
 	store := newS3(t, testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
 		w.Header().Set("Content-Type", "application/xml")
 		w.Header().Set("ETag", `"e"`)
-		io.WriteString(w, "<Error><Code>NoSuchBucket</Code></Error>")
+		_, _ = io.WriteString(w, "<Error><Code>NoSuchBucket</Code></Error>")
 	})))
 	for operation, err := range everyOperation(t.Context(), store, "a") {
 		if err == nil || !strings.Contains(err.Error(), "NoSuchBucket") {
@@ -168,7 +168,7 @@ func TestArchivedObjectsAreRecognized(t *testing.T) {
 	t.Parallel()
 	store := newS3(t, testConfig(serve(t, func(w http.ResponseWriter, _ *http.Request, _ <-chan struct{}) {
 		w.WriteHeader(http.StatusForbidden)
-		io.WriteString(w, "<Error><Code>InvalidObjectState</Code></Error>")
+		_, _ = io.WriteString(w, "<Error><Code>InvalidObjectState</Code></Error>")
 	})))
 	if _, err := get(t.Context(), store, "a", 0, 1); !errors.Is(err, ErrArchived) || errors.Is(err, ErrDenied) {
 		t.Errorf("S3: got %v", err)

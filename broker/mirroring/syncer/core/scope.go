@@ -96,7 +96,7 @@ func (s *Scope) NotCopied() []string {
 		}
 	}
 	if s.ACLs {
-		all = append(all, "Revocations of ACLs, and ACLs on anything other than the mirrored topics and the groups that have offsets in them")
+		all = append(all, "ACLs on anything other than the mirrored topics and the groups that have offsets in them")
 	} else {
 		all = append(all, "ACLs (see --acls)")
 	}

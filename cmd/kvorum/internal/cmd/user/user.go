@@ -203,7 +203,10 @@ func passwordCommand(flags *connect.BrokerFlags) *cobra.Command {
 				}
 				return n.set(ctx, cmd, c, names[0], password, "change the password", func() (string, error) {
 					changed, err := security.ChangePassword(ctx, c, users[0], password, security.PasswordChange{Iterations: n.iterations, EndSessions: endSessions})
-					if !changed {
+					switch {
+					case !changed && endSessions:
+						return "sessions ended, but the password is unchanged and still valid", err
+					case !changed:
 						return "password unchanged", err
 					}
 					return "password changed", err
