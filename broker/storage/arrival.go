@@ -52,3 +52,35 @@ func (l *Log) firstUnexpired(below kafka.Offset, policy deletion.Policy, nowMs i
 	}
 	return l.OffsetForTimestamp(max(max(nowMs-policy.Ms, 0)-lagMs, 0))
 }
+
+// misdated is a segment whose arrival is in the future. Either the clock was ahead at the arrival, which would hold up retention for as long, or it is behind
+// now.
+type misdated struct {
+	segment  *segment
+	ms, size int64
+}
+
+// arrivalToleranceMs covers the appends between the reading of the clock and a retention check.
+const arrivalToleranceMs = 5000
+
+func (l *Log) findMisdated(nowMs int64) (found []misdated) {
+	for _, s := range *l.segments.Load() {
+		if ms := s.arrival.ms.Load(); ms > nowMs+arrivalToleranceMs {
+			found = append(found, misdated{s, ms, s.size.Load()})
+		}
+	}
+	return found
+}
+
+// redate lowers the arrivals to the latest time that any clock has shown since they were found. It skips a segment that has received later records.
+func (l *Log) redate(all []misdated, nowMs int64) {
+	l.appending.Lock()
+	defer l.appending.Unlock()
+	for _, m := range all {
+		if nowMs < m.ms && m.segment.size.Load() == m.size {
+			m.segment.arrival.ms.Store(nowMs)
+			l.derived.saved = nil
+		}
+	}
+	l.RequestFlush()
+}

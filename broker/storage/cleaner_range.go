@@ -65,10 +65,9 @@ func (l *Log) DirtyRange(checkpoint kafka.Offset, nowMs int64) (DirtyRange, erro
 	}
 	limit := min(l.LastStable(), all[len(all)-1].base)
 	oldest := int64(math.MaxInt64)
-	for i := max(floor(closed, r.First), 0); i < len(closed); i++ {
-		s := closed[i]
+	for _, s := range closed[max(floor(closed, r.First), 0):] {
 		if c.MinCompactionLagMs > 0 {
-			t, err := segmentAges{l, all, nowMs}.WrittenMs(i)
+			t, err := l.lastWritten(s)
 			if err != nil {
 				return r, err
 			}

@@ -78,7 +78,7 @@ func (l *Log) PreviewCleanup(remote []RemoteSegment, nowMs int64) (CleanupPrevie
 // expiredEnd returns the end of the expired local segments, extended by the batches of the next segment that exceed the size limit. It returns NoOffset if
 // nothing has expired. l.appending must be held.
 func (l *Log) expiredEnd(all []*segment, policy deletion.Policy, nowMs int64) (kafka.Offset, error) {
-	n, err := policy.CountExpired(segmentAges{l, all, nowMs}, len(all), nowMs)
+	n, err := policy.CountExpired(segmentAges{l, all}, len(all), nowMs)
 	if err != nil || n == len(all) {
 		return l.LogEnd(), err
 	}

@@ -66,6 +66,8 @@ type Expiry struct {
 	claim kafka.Offset
 	// remotePrefix is true if the log has remote records that only its retention can remove.
 	remotePrefix bool
+	// misdated holds the arrivals that are in the future, which only a second clock can correct.
+	misdated []misdated
 }
 
 // SelectExpired selects the segments that retention no longer covers, and the pending claim of another replica. It never selects records at or above the
@@ -78,11 +80,11 @@ func (l *Log) SelectExpired(nowMs int64) (x Expiry, ok bool, err error) {
 	}
 	x.selection = l.newSelection(nowMs)
 	x.remotePrefix = (x.policy.Ms >= 0 || x.policy.Bytes >= 0) && l.tiering.State() == tier.Stranded
-	x.claim = l.deletions.claim
+	x.claim, x.misdated = l.deletions.claim, l.findMisdated(nowMs)
 	if _, x.end, err = l.findExpired(x.policy, l.LogEnd(), nowMs); err != nil {
 		return Expiry{}, false, l.searchFailed(err)
 	}
-	return x, x.end > 0 || x.claim > 0 || x.remotePrefix, nil
+	return x, x.end > 0 || x.claim > 0 || x.remotePrefix || len(x.misdated) > 0, nil
 }
 
 // findExpired returns the number of leading segments that have expired and end at or before upTo, and the offset at which they end. It returns 0 for both
@@ -96,7 +98,7 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 	if !l.tiering.IsLocal() || limit <= proven {
 		return 0, 0, nil
 	}
-	if n, err = policy.CountExpired(segmentAges{l, all[proven:], nowMs}, limit-proven, nowMs); n == 0 || err != nil {
+	if n, err = policy.CountExpired(segmentAges{l, all[proven:]}, limit-proven, nowMs); n == 0 || err != nil {
 		return 0, 0, err
 	}
 	if n += proven; n == len(all) {
@@ -107,21 +109,13 @@ func (l *Log) findExpired(policy deletion.Policy, upTo kafka.Offset, nowMs int64
 
 // segmentAges implements deletion.Segments.
 type segmentAges struct {
-	l     *Log
-	all   []*segment
-	nowMs int64
+	l   *Log
+	all []*segment
 }
 
-func (s segmentAges) Len() int          { return len(s.all) }
-func (s segmentAges) Bytes(i int) int64 { return s.all[i].size.Load() }
-
-// WrittenMs returns the largest timestamp of a segment, or its arrival if that is later. An arrival in the future comes from a clock that was ahead, and would
-// hold up retention for as long. Records arrive in order, so the next plausible arrival replaces it.
-func (s segmentAges) WrittenMs(i int) (int64, error) {
-	plausible := slices.IndexFunc(s.all[i:], func(later *segment) bool { return later.arrival.ms.Load() <= s.nowMs })
-	t, err := s.l.timeOf(s.all[i])
-	return max(t.Timestamp, s.all[i+max(plausible, 0)].arrival.ms.Load()), err
-}
+func (s segmentAges) Len() int                       { return len(s.all) }
+func (s segmentAges) Bytes(i int) int64              { return s.all[i].size.Load() }
+func (s segmentAges) WrittenMs(i int) (int64, error) { return s.l.lastWritten(s.all[i]) }
 
 // RetentionBlocked reports whether a future timestamp in the oldest local segment stops the time limit. A leader with a fast clock writes such timestamps
 // into transaction markers, where they outlast the correction of the clock.
@@ -137,7 +131,7 @@ func (l *Log) RetentionBlocked(nowMs int64) (bool, error) {
 	if l.check() != nil || policy.Ms < 0 || sizeOf(all) == 0 {
 		return false, nil
 	}
-	writtenMs, err := segmentAges{l, all, nowMs}.WrittenMs(0)
+	writtenMs, err := l.lastWritten(all[0])
 	if err != nil {
 		return false, l.searchFailed(err)
 	}
@@ -150,6 +144,9 @@ func (l *Log) RetentionBlocked(nowMs int64) (bool, error) {
 // Expire deletes the selected records that have also expired at the time of the permit (UnifiedLog.deleteOldSegments). It does nothing if the log's config
 // has changed since the selection. The log start offset advances first, so that no reader is directed to a segment that is being removed.
 func (l *Log) Expire(x Expiry, permit deletion.Permit) ([]string, error) {
+	if len(x.misdated) > 0 && (permit.Confirmed || permit.Customary) {
+		l.redate(x.misdated, max(x.atMs, permit.NowMs+permit.MaxLagMs))
+	}
 	permit.NowMs = min(permit.NowMs, x.atMs)
 	paths, err := l.expireSegments(x, permit)
 	if err == nil && x.claim > 0 && permit.Confirmed {
@@ -282,6 +279,12 @@ func (l *Log) countCommitted(all []*segment) int {
 		n++
 	}
 	return n
+}
+
+// lastWritten returns the largest timestamp of a segment, or its arrival if that is later.
+func (l *Log) lastWritten(s *segment) (int64, error) {
+	t, err := l.timeOf(s)
+	return max(t.Timestamp, s.arrival.ms.Load()), err
 }
 
 // deleteFirst removes the first n segments from the log. At least one segment must remain. The log start offset does not change.

@@ -162,6 +162,7 @@ func TestEmptiedSegmentDoesNotHoldUpRetention(t *testing.T) {
 		t.Fatal("compaction has not emptied the first segment")
 	}
 	first.arrival.ms.Store(testNow + 3_600_000) // The clock was an hour ahead.
+	c.wantStart(t, testNow+999, 0)
 	if _, err := applyRetention(c.l, testNow+2000); err != nil || c.l.LogStart() != 2 {
 		t.Errorf("the log starts at %d, want 2: %v", c.l.LogStart(), err)
 	}

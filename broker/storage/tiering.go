@@ -106,7 +106,7 @@ func (t *Tiering) expireStranded(nowMs int64) error {
 	}
 	expired := c.RetentionBytes >= 0 && sizeOf(all) >= c.RetentionBytes
 	if !expired && c.RetentionMs >= 0 {
-		written, err := segmentAges{l, all, nowMs}.WrittenMs(0)
+		written, err := l.lastWritten(all[0])
 		if err != nil {
 			return l.searchFailed(err)
 		}

@@ -90,21 +90,21 @@ func (t *Tiering) expiredLocalEnd(nowMs int64) (kafka.Offset, error) {
 		}
 	}
 	for ; limitMs >= 0 && n < maximum; n++ {
-		if age, err := t.localAge(all[n:], nowMs); err != nil || age <= limitMs {
+		if age, err := t.localAge(all[n], nowMs); err != nil || age <= limitMs {
 			return all[n].base, err
 		}
 	}
 	return all[n].base, nil
 }
 
-// localAge returns the time since the last record of the first segment. A timestamp in the future would keep all later segments on disk, so the arrival
-// replaces it.
-func (t *Tiering) localAge(all []*segment, nowMs int64) (int64, error) {
-	written, err := segmentAges{t.log, all, nowMs}.WrittenMs(0)
-	if written > nowMs {
-		written = all[0].arrival.ms.Load()
+// localAge returns the time since a segment's last record. Local retention loses nothing, so a backfill need not stay on disk. A timestamp in the future would
+// keep all later segments there, so the arrival replaces it, as it does an unknown one.
+func (t *Tiering) localAge(s *segment, nowMs int64) (int64, error) {
+	largest, err := t.log.timeOf(s)
+	if largest.Timestamp < 0 || largest.Timestamp > nowMs || s.unread != nil {
+		return nowMs - s.arrival.ms.Load(), err
 	}
-	return nowMs - written, err
+	return nowMs - largest.Timestamp, err
 }
 
 // rollDue reports whether the active segment must be rolled, because only sealed segments are copied and expired. Log.appending must be held.
@@ -118,7 +118,7 @@ func (t *Tiering) rollDue(nowMs int64) (bool, error) {
 		return true, nil
 	}
 	if limitMs >= 0 {
-		if age, err := t.localAge([]*segment{s}, nowMs); err != nil || age > limitMs {
+		if age, err := t.localAge(s, nowMs); err != nil || age > limitMs {
 			return err == nil, err
 		}
 	}

@@ -32,7 +32,7 @@ func (l Leader) NextCopy(nowMs int64) (Segment, bool) {
 	}
 	s, start, end := local[next-1], local[first].Base, local[next].Base
 	s.ArrivalMs = min(s.ArrivalMs, nowMs) // The clock may have been ahead, which would hold up retention for as long.
-	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.LastWrittenMs(), sizeFrom(local, end)) {
+	if s.Size > math.MaxInt32 || !l.Policy.lagReached(nowMs-s.LargestTimestampMs(), sizeFrom(local, end)) {
 		return Segment{}, false
 	}
 	return Segment{

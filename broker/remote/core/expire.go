@@ -24,12 +24,17 @@ func (l Leader) NextStart(nowMs int64) kafka.Offset {
 		}
 	}
 	remoteOnly := l.Log.remoteOnlySizeFrom(l.Catalog, start)
+	var deferredMs int64 // the largest timestamp among the segments that wait for a later one
 	for e := range l.Catalog.Extents(l.Log, start) {
 		remoteOnly -= l.Log.remoteOnlySize(e)
-		if !l.expires(e.End, e.Segment.LastWrittenMs(), remoteOnly, nowMs) {
+		switch {
+		case l.expires(e.End, max(e.Segment.LastWrittenMs(), deferredMs), remoteOnly, nowMs):
+			start, deferredMs = e.End, 0
+		case e.Segment.Arrival.Ms() > nowMs: // A clock may have been ahead. Records arrive in order, so a later segment dates this one.
+			deferredMs = max(deferredMs, e.Segment.MaxTimestampMs)
+		default:
 			return start
 		}
-		start = e.End
 	}
 	if !l.Policy.CopyDisabled || start < l.Log.LocalStart() {
 		return start

@@ -80,5 +80,8 @@ type Arrival uint32
 
 func arrivalAt(ms int64) Arrival { return Arrival(min(max(ms+999, 0)/1000, math.MaxUint32)) }
 
+// Ms returns the time in milliseconds.
+func (a Arrival) Ms() int64 { return int64(a) * 1000 }
+
 // LastWrittenMs returns the time by which retention judges the segment.
-func (s *Segment) LastWrittenMs() int64 { return max(s.MaxTimestampMs, int64(s.Arrival)*1000) }
+func (s *Segment) LastWrittenMs() int64 { return max(s.MaxTimestampMs, s.Arrival.Ms()) }

@@ -77,7 +77,7 @@ func TestSetAsideRecords(t *testing.T) {
 	if got := d.Must(ctx, "kvorum topic consume recovered -o :end -f '%v '"); got != "11 12 13 14 15 16 17 18 19 20 " {
 		t.Fatalf("produced again: %q", got)
 	}
-	d.Must(ctx, "kvorum topic delete payments --purge")
+	d.Must(ctx, "kvorum topic delete payments")
 	denied(export+auditor, "also needs ALTER on the cluster")
 	d.Must(ctx, remove+" --yes")
 	denied("kvorum cluster health", "an unclean election gave up replicas")

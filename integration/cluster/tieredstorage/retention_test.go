@@ -62,13 +62,12 @@ func (f *fixture) retentionBytes() {
 // retentionTime checks that retention deletes the remote segments whose records are all too old, and no others.
 func (f *fixture) retentionTime() {
 	topic := f.CreateTopic("aging", nil, second, third)
-	const old, age = 2*segment + 20, 48 * time.Hour
-	topic.NextTimestampMs -= age.Milliseconds()
+	const old, lead = 2*segment + 20, 50 * time.Minute // Retention counts from the arrival, unless the timestamp is later.
 	topic.Produce(old)
-	topic.NextTimestampMs += age.Milliseconds()
+	topic.NextTimestampMs = time.Now().Add(lead).UnixMilli()
 	topic.Produce(2 * segment)
 	topic.AwaitTiered()
-	f.SetConfigs(topic.Topic, map[string]string{"retention.ms": fmt.Sprint(age.Milliseconds() / 2)})
+	f.SetConfigs(topic.Topic, map[string]string{"retention.ms": "1000"})
 	start := topic.AwaitOffset(tiering.Earliest, "follow retention.ms", func(start int64) bool { return start > old-segment })
 	f.AwaitSegments(f.store, topic.Topic, tiering.AtOrAfter(start))
 	if start > old {

@@ -37,7 +37,7 @@ func TestDrillAgainstARunningSource(t *testing.T) {
 
 	single := cluster.FormatSingleKvorum(ctx, t, o.properties("prod/drill"))
 	drill := single.Server.(*cluster.Node)
-	line := from + " --broker-ids 1 --config " + drill.PropertiesFile()
+	line := from + " --key backup-private.pem --broker-ids 1 --config " + drill.PropertiesFile()
 	rejects(t, o.Shell, line, "inside the source's prefix")
 	drill.AddProperties(t, o.properties("drill"))
 	printed, err := summary(ctx, o.Shell, line)

@@ -183,7 +183,7 @@ func (s *story) verify(d *cluster.Deployment, end int64) {
 	}
 }
 
-// restoreAgain destroys the restored cluster, and restores it as a single node without the key. It then confirms that the sources are gone.
+// restoreAgain destroys the restored cluster, and restores it as a single node. It then confirms that the sources are gone.
 func (s *story) restoreAgain(d *cluster.Deployment) {
 	t, ctx := s.t, s.t.Context()
 	from := "kvorum cluster restore --from " + s.url("prod-2")
@@ -197,11 +197,14 @@ func (s *story) restoreAgain(d *cluster.Deployment) {
 	n := single.Server.(*cluster.Node)
 	line := from + " --config " + n.PropertiesFile()
 	rejects(t, s.Shell, line, "--broker-ids")
-	printed, err := summary(ctx, s.Shell, line+" --broker-ids 1")
+	keyless, err := summary(ctx, s.Shell, from+" --dry-run")
 	check(t, err)
-	if users := printed.MissingSecrets.Users; !slices.Equal(users, []string{"admin", "billing"}) {
+	if users := keyless.MissingSecrets.Users; !slices.Equal(users, []string{"admin", "billing"}) {
 		t.Errorf("without the key, the plan lists the missing users %q", users)
 	}
+	rejects(t, s.Shell, line+" --broker-ids 1", "specify the private key with --key")
+	printed, err := summary(ctx, s.Shell, line+" --broker-ids 1 --key backup-private.pem")
+	check(t, err)
 	cluster.StartReady(ctx, t, n)
 	connect := plaintext(t, single.Bootstrap)
 	end := int64(topic(printed, events).Partitions[0].End)
