@@ -27,7 +27,7 @@ func TestAzure(t *testing.T) {
 	format := func(properties map[string]string) *cluster.Node {
 		maps.Copy(properties, tiering.Prompt)
 		maps.Copy(properties, tiering.CatalogOn(1))
-		properties["kvorum.remote.backup.interval.ms"] = "1000"
+		properties["kvorum.remote.backup.interval.ms"], properties["kvorum.remote.backup.unencrypted.enable"] = "1000", "true"
 		return cluster.FormatSingleKvorum(ctx, t, properties).Server.(*cluster.Node)
 	}
 	source := format(map[string]string{
