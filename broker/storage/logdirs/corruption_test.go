@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	pebblevfs "github.com/cockroachdb/pebble/v2/vfs"
 	"pgregory.net/rapid"
@@ -201,7 +202,7 @@ func (f *flipped) use(t *rapid.T, l *storage.Log) {
 	c := l.Config()
 	c.RetentionMs, c.RetentionBytes = math.MaxInt64/2, math.MaxInt64/2
 	l.SetConfig(c)
-	if _, expired, err := l.SelectExpired(testNow); err != nil || expired {
+	if _, expired, err := l.SelectExpired(time.Now().UnixMilli()); err != nil || expired { // The files have the real time.
 		t.Fatalf("retention: got log start offset %d, %v; want 0", l.LogStart(), err)
 	}
 	end := l.LogEnd()
