@@ -15,7 +15,7 @@ import (
 type modelSegment struct {
 	base, end kafka.Offset
 	size      int64
-	written   int64 // largest timestamp in milliseconds, or the write time if there is none
+	written   int64 // largest timestamp in milliseconds, or the arrival of the last batch if that is later
 }
 
 // retained applies Apache Kafka's three retention rules in order. Each rule deletes one segment at a time and reevaluates the remaining log.
@@ -63,10 +63,7 @@ func TestRetentionAgainstOracle(t *testing.T) {
 				if _, err := l.AppendLeader(storagetest.Records(1, rapid.IntRange(0, 300).Draw(rt, "size"), ms), 0, AppendOptions{NowMs: now}); err != nil {
 					rt.Fatal(err)
 				}
-				s.written = max(s.written, ms)
-			}
-			if s.written < 0 {
-				s.written = now
+				s.written = max(s.written, ms, now)
 			}
 			s.end, s.size = l.LogEnd(), l.active().size.Load()
 			want = append(want, s)
