@@ -8,7 +8,7 @@ import (
 	"kvorum/internal/kafka"
 )
 
-// unknownLagMs is longer than any retention, and leaves room for arithmetic.
+// unknownLagMs is longer than any retention, and does not overflow in arithmetic.
 const unknownLagMs = math.MaxInt64 / 4
 
 // arrival tells when a segment's records reached the cluster. Retention counts from then if that is later than their timestamps. The manifest has both values

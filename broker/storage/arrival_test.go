@@ -26,7 +26,7 @@ func (c *compacted) wantStart(t *testing.T, nowMs int64, want kafka.Offset) {
 	}
 }
 
-// The files' modification times are those of the test's run, so only the manifest can tell the arrival after the restart.
+// The files' modification times come from the real clock, so only the manifest can tell the arrival after the restart.
 func TestRetentionCountsFromTheArrivalAcrossCompactionAndRestart(t *testing.T) {
 	c := retainingADay(t)
 	for range 2 {

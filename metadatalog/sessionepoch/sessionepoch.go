@@ -49,7 +49,7 @@ func Deleted(im *image.Image, user string) (records []record.Message) {
 }
 
 // Created returns the records that accompany the creation of a user. A node that applies the deletion of a namesake together with them would otherwise take
-// the namesake's sessions for those of a changed password.
+// the namesake's sessions for sessions with a changed password.
 func Created(im *image.Image, user string, at kafka.Offset) []record.Message {
 	if !table.Has(im, anyDeleted) {
 		return nil

@@ -52,7 +52,7 @@ func AlterUserScramCredentials(in Input, req *kmsg.AlterUserSCRAMCredentialsRequ
 }
 
 // revocations returns the records that end a user's other access along with a change of one credential. A delegation token that the user owns or has requested
-// would let whoever had the password authenticate for another week.
+// would let a client that had the password authenticate for another week.
 func revocations(in Input, user string, change record.Record, endSessions bool) []record.Message {
 	im := in.Image
 	_, removal := change.(*record.RemoveUserScramCredentialRecord)

@@ -382,7 +382,7 @@ func TestRandomUUIDIsRandom(t *testing.T) {
 	}
 }
 
-// A node that was cut off applies both changes at once, and must still end the sessions of the deleted user.
+// A node that was cut off applies both changes together, and must still end the sessions of the deleted user.
 func TestAUserThatIsCreatedAgainHasAnotherSessionEpoch(t *testing.T) {
 	c := newCluster(t, image.MV43IV0)
 	create := &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{

@@ -12,7 +12,7 @@ import (
 	"kvorum/metadatalog/image"
 )
 
-// Configuring a bucket must not expose topics that nobody has chosen to tier. Kafka Connect, for example, keeps database passwords in a compacted topic.
+// Configuring a bucket must not expose topics that no operator has tiered. Kafka Connect, for example, keeps database passwords in a compacted topic.
 // Without a key, the records of user topics are therefore uploaded only on request. Group offsets are always uploaded, like the metadata.
 
 // coverage lists the partitions that a broker leads and cannot encrypt, as of its last round.
